@@ -7,6 +7,7 @@
 
 mod call;
 mod history;
+mod limited;
 mod linger;
 mod maps;
 mod measure;
@@ -86,6 +87,7 @@ pub struct Objecter {
     /// Wait until less is on the wire, in order.
     queue: VecDeque<u64>,
     inflight_ops: usize,
+    limited: limited::Limited,
     inflight_bytes: usize,
     /// Calls on each object that has any, in the order they were submitted: by the object's hash,
     /// so that two objects may share an entry.
@@ -131,6 +133,7 @@ impl Objecter {
             fresh: VecDeque::new(),
             queue: VecDeque::new(),
             inflight_ops: 0,
+            limited: limited::Limited::default(),
             inflight_bytes: 0,
             by_object: BTreeMap::new(),
             by_pg: BTreeMap::new(),
@@ -294,7 +297,9 @@ impl Objecter {
                 continue;
             };
             let fits = self.inflight_ops < self.config.inflight_ops_max
-                && self.inflight_bytes + call.bytes <= self.config.inflight_bytes_max;
+                && self.inflight_bytes + call.bytes
+                    <= self.config.inflight_bytes_max
+                        + self.limited.room(self.config.inflight_bytes_max);
             if !fits && self.inflight_ops > 0 {
                 return;
             }
@@ -433,6 +438,7 @@ impl Objecter {
         if call.is_counted() && call.state != State::Queued {
             self.inflight_ops -= 1;
             self.inflight_bytes -= call.bytes;
+            self.limited.forget(seq);
         }
         if let Ask::Object { object, .. } = &call.ask
             && let Entry::Occupied(mut near) = self.by_object.entry(place(object))

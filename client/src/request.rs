@@ -154,6 +154,12 @@ impl ObjectRequest {
         self.op(ObjectOpKind::CompareXattr(CompareXattr { key, value, comparison }))
     }
 
+    /// Has the OSD count the request towards a bucket's QoS. This must come last.
+    #[doc(hidden)]
+    pub fn for_bucket(self, group: &str) -> ObjectRequest {
+        self.compare_xattr(group, Comparison::Equal, Bytes::new())
+    }
+
     /// Reads these keys of the omap. `Response::pairs` has those that exist.
     pub fn omap_get<K: AsRef<[u8]>>(self, keys: impl IntoIterator<Item = K>) -> ObjectRequest {
         self.op(ObjectOpKind::OmapGet(key_list(keys)))

@@ -8,6 +8,7 @@ mod capacity;
 mod config;
 mod crash;
 mod crush;
+pub(crate) mod disk_keys;
 pub(crate) mod drain;
 pub(crate) mod fence;
 mod fs;
@@ -23,8 +24,10 @@ mod osd_perf;
 mod pg;
 mod placement_guard;
 pub(crate) mod pool;
+pub(crate) mod qos;
 pub(crate) mod replace;
 mod reply;
+pub(crate) mod rotation;
 mod s3;
 mod schedule;
 mod status;
@@ -246,6 +249,12 @@ fn look_later(
 ) -> Result<Reply, Failure> {
     match question {
         LaterQuestion::JobLs(asked) => told(asked, &job::ls(state, context.wall_ms)),
+        LaterQuestion::QosLs(asked) => told(asked, &qos::ls(state, context.entity)),
+        LaterQuestion::KeyStatus(asked) => told(asked, &rotation::status(state)),
+        LaterQuestion::GetDiskKeys(asked) => {
+            told(asked, &disk_keys::get(state, context.entity, asked)?)
+        }
+        LaterQuestion::GetRootKeys(asked) => told(asked, &s3::root_keys(state, &asked.pool)?),
         LaterQuestion::RemoteLs(asked) => told(asked, &job::remotes(state)),
         LaterQuestion::RemoteGet(asked) => told(asked, &job::remote(state, context, &asked.id)?),
         _ => Err(Failure::invalid(format!(
@@ -286,6 +295,20 @@ fn dispatch_later(
         LaterChange::JobReport(order) => did(order, job::report(draft, order)),
         LaterChange::RemoteSet(order) => did(order, job::set_remote(draft, context, order)),
         LaterChange::RemoteRm(order) => did(order, job::rm_remote(draft, &order.id)),
+        LaterChange::QosSet(order) => did(order, qos::set(draft, context, order)),
+        LaterChange::RotateCa(order) => did(order, rotation::rotate_ca(draft, order)),
+        LaterChange::FinishCa(order) => did(order, Ok(rotation::finish_ca(draft))),
+        LaterChange::RotateCredential(order) => {
+            did(order, rotation::rotate_credential(draft, order))
+        }
+        LaterChange::CreateDiskKey(order) => {
+            did(order, disk_keys::create(draft, context, &order.secret))
+        }
+        LaterChange::ConfirmDiskKeys(order) => {
+            did(order, disk_keys::confirm(draft, context, &order.tag))
+        }
+        LaterChange::BindDisk(order) => did(order, disk_keys::bind(draft, context)),
+        LaterChange::RotateDiskKeys(order) => did(order, disk_keys::rotate(draft, order)),
         _ => Err(Failure::invalid(format!("'{}' {}", order.rules().words, Phrase::UnknownCommand))),
     }
 }
@@ -437,7 +460,14 @@ pub(crate) fn permit_change(
         Order::Released(order, _) => order,
         Order::Later(order) => {
             let draft = Draft::new(service, service.at_ms);
-            let allowed = allowed || access::permits_later(&draft, entity, order)?;
+            let allowed = allowed
+                || match order {
+                    LaterChange::QosSet(order) => qos::permits(service, entity, order),
+                    LaterChange::CreateDiskKey(_)
+                    | LaterChange::ConfirmDiskKeys(_)
+                    | LaterChange::BindDisk(_) => matches!(entity, EntityName::Osd(_)),
+                    _ => access::permits_later(&draft, entity, order)?,
+                };
             return if allowed { Ok(()) } else { Err(refused(entity, rules)) };
         }
     };

@@ -8,6 +8,7 @@ mod files;
 pub(crate) mod history;
 mod hosts;
 mod jobs;
+mod keys;
 mod layout;
 mod levels;
 mod limits;
@@ -123,6 +124,7 @@ pub(crate) fn checks(state: &Service, context: &Context<'_>) -> Vec<Check> {
     crashes::recent(state, context, &mut found);
     schedules::failed(state, context, &mut found);
     jobs::check(state, context, &mut found);
+    keys::check(state, &mut found);
     mutes::mark(state, context, &mut found.0);
     found.0
 }

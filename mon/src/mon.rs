@@ -221,8 +221,9 @@ impl Mon {
     }
 
     /// The CA's certificate and key, in PEM; `None` until this monitor has the cluster's state.
+    /// While the CA is being replaced, the old ones follow.
     pub fn authority(&self) -> Option<(&str, &str)> {
-        let Service { ca_cert_pem, ca_key_pem, .. } = &self.service;
+        let (ca_cert_pem, ca_key_pem) = self.service.authority();
         (!ca_key_pem.is_empty()).then_some((ca_cert_pem, ca_key_pem))
     }
 

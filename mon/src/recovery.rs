@@ -9,6 +9,7 @@
 
 use crate::error::OpenError;
 use crate::service::Service;
+use crate::service::keys::split_pem;
 use nacre_admin::mon::{CopyTag, RecoveryCopy};
 use nacre_maps::MonMap;
 use nacre_types::Level;
@@ -28,23 +29,59 @@ const POLL_MS_PER_OSD: u64 = 50;
 #[derive(Clone, PartialEq, Eq)]
 pub struct RecoveryKey([u8; 32]);
 
-fn derive<const N: usize>(secret: &[u8], parts: &[&[u8]]) -> [u8; N] {
+pub(crate) fn derive<const N: usize>(secret: &[u8], parts: &[&[u8]]) -> [u8; N] {
     let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, secret));
     parts.iter().for_each(|part| context.update(part));
     *context.sign().as_ref().first_chunk().expect("SHA-256 has 32 bytes")
 }
 
+/// A secret of 64 hexadecimal digits.
+pub(crate) fn derive_hex(secret: &str, purpose: &str) -> String {
+    hex(&derive::<32>(secret.as_bytes(), &[purpose.as_bytes()]))
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn unhex(digits: &str) -> Option<Vec<u8>> {
+    (0..digits.len())
+        .step_by(2)
+        .map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok())
+        .collect()
+}
+
 impl RecoveryKey {
-    /// The key of the cluster whose CA has this private key.
+    /// The key of the cluster whose CA has this private key. Of several, the first counts.
     pub fn of(ca_key_pem: &str) -> RecoveryKey {
-        RecoveryKey(derive(ca_key_pem.as_bytes(), &[KEY_PREFIX.as_bytes()]))
+        RecoveryKey(derive(split_pem(ca_key_pem).0.as_bytes(), &[KEY_PREFIX.as_bytes()]))
     }
 
     /// Finds the key among the words of a text.
     pub fn find(text: &str) -> Option<RecoveryKey> {
         let (_, digits) = text.split_once(KEY_PREFIX)?;
-        let bytes = (0..32).map(|at| u8::from_str_radix(digits.get(2 * at..2 * at + 2)?, 16).ok());
-        bytes.collect::<Option<Vec<u8>>>()?.try_into().ok().map(RecoveryKey)
+        unhex(digits.get(..64)?)?.try_into().ok().map(RecoveryKey)
+    }
+
+    /// Finds all keys of a text.
+    pub fn find_all(text: &str) -> Vec<RecoveryKey> {
+        text.match_indices(KEY_PREFIX)
+            .filter_map(|(at, _)| RecoveryKey::find(&text[at..]))
+            .collect()
+    }
+
+    /// Each disk has a key of its own, because the monitors decrypt whatever its host sends them.
+    fn of_disk(&self, disk: &str) -> RecoveryKey {
+        RecoveryKey(derive(&self.0, &[b"disk:", disk.as_bytes()]))
+    }
+
+    pub(crate) fn wrap_disk_key(&self, disk: &str, passphrase: &str) -> String {
+        hex(&self.of_disk(disk).seal(passphrase.as_bytes()))
+    }
+
+    /// Decrypts a passphrase from the LUKS header with the UUID `disk`.
+    pub fn unwrap_disk_key(&self, disk: &str, wrapped: &str) -> Option<String> {
+        String::from_utf8(self.of_disk(disk).unseal(&unhex(wrapped)?)?).ok()
     }
 
     fn cipher(&self) -> LessSafeKey {
@@ -75,8 +112,7 @@ impl RecoveryKey {
 
 impl fmt::Display for RecoveryKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(KEY_PREFIX)?;
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, "{KEY_PREFIX}{}", hex(&self.0))
     }
 }
 
@@ -87,8 +123,11 @@ pub(crate) fn offer(state: &Service, wall_ms: u64, asked: &RecoveryCopy) -> (Cop
     let jobs = state.support.jobs.values();
     let jobs = jobs
         .flat_map(|job| [job.added_ms, job.every_seconds, job.offset_seconds, job.paused.into()]);
-    let catalogue =
-        jobs.fold(state.catalogue.digest(), |digest, word| digest.rotate_left(7) ^ word);
+    let keys = Vec::from_iter(state.support.keys.values().map(String::as_bytes));
+    let keys = (!keys.is_empty()).then(|| u64::from_le_bytes(derive(b"tag", &keys)));
+    let catalogue = jobs
+        .chain(keys)
+        .fold(state.catalogue.digest(), |digest, word| digest.rotate_left(7) ^ word);
     let prefix = format!("{:?} {} {catalogue:x} ", epochs.map(|epoch| epoch.0), booted.0);
     let (epoch, period) =
         (format!("{} ", state.osdmap.epoch().0), (wall_ms / OSDMAP_PERIOD_MS).to_string());
@@ -99,7 +138,7 @@ pub(crate) fn offer(state: &Service, wall_ms: u64, asked: &RecoveryCopy) -> (Cop
     if is_current || !state.osdmap.osds().any(|(_, info)| info.booted) {
         return (CopyTag { tag: asked.have.clone(), next_ms }, Vec::new());
     }
-    let sealed = RecoveryKey::of(&state.ca_key_pem).seal(&state.essentials().encode());
+    let sealed = RecoveryKey::of(state.authority().1).seal(&state.essentials().encode());
     (CopyTag { tag: prefix + &epoch + &period, next_ms }, sealed)
 }
 
@@ -125,6 +164,11 @@ impl StateCopy {
     /// A later copy of the same cluster has a higher one.
     pub fn version(&self) -> u64 {
         self.0.version
+    }
+
+    /// The cluster's level.
+    pub fn level(&self) -> Level {
+        self.0.osdmap.level()
     }
 
     /// Wall time of the last change in it.

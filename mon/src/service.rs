@@ -7,6 +7,7 @@ pub(crate) mod catalogue;
 mod encode;
 mod history;
 pub(crate) mod job;
+pub(crate) mod keys;
 pub(crate) mod movement;
 mod parse;
 pub(crate) mod schedule;
@@ -50,7 +51,7 @@ pub(crate) struct Service {
     pub auth: AuthMap,
     pub config: ConfigMap,
     pub fsmap: FsMap,
-    /// The cluster's certificate authority. Never leaves the monitors.
+    /// The cluster's first certificate authority. [`Service::authority`] is the present one.
     pub ca_key_pem: String,
     pub ca_cert_pem: String,
     /// Of machines that may join, by their id.
@@ -130,6 +131,7 @@ impl Service {
     pub fn with_essentials(&self, essentials: Service) -> Service {
         let Service { mut support, log, audit, log_seq, .. } = self.clone();
         support.jobs.clone_from(&essentials.support.jobs);
+        support.keys.clone_from(&essentials.support.keys);
         Service { support, log, audit, log_seq, ..essentials }
     }
 

@@ -2,6 +2,7 @@
 
 use crate::census::VERSION_BYTES_MAX;
 use crate::service::Service;
+use crate::service::keys::CA_CERTS;
 use nacre_admin::text::printable;
 use nacre_history::{Notice, Report, Verdict, attach};
 use nacre_types::{EntityName, Epoch, Feature, Level};
@@ -256,7 +257,7 @@ fn next_maps(subscriber: &mut Subscriber, service: &Service) -> Option<Maps> {
     subscriber.osdmap = reached;
     if service.monmap.epoch > subscriber.monmap {
         subscriber.monmap = service.monmap.epoch;
-        maps.monmap = Some(service.monmap.encode());
+        maps.monmap = Some(service.monmap.encode_with_cas(service.key(CA_CERTS)));
         anything = true;
     }
     // Rights and settings are for daemons: a client that may know them asks by commands.

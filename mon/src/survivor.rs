@@ -157,7 +157,8 @@ impl Survivor {
 
     /// The CA's certificate and key, and the issue number for a certificate that is signed now.
     pub fn authority(&self) -> (&str, &str, u64) {
-        (&self.service.ca_cert_pem, &self.service.ca_key_pem, self.service.issue_number())
+        let (certificates, keys) = self.service.authority();
+        (certificates, keys, self.service.issue_number())
     }
 
     /// The oldest client, which OSDs are most likely to know. They give no maps to monitors.

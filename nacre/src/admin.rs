@@ -3,6 +3,7 @@
 
 pub mod auth;
 pub mod balancer;
+pub mod ca;
 pub mod config;
 pub mod crush;
 mod crush_msr;
@@ -26,6 +27,7 @@ pub mod osd;
 pub mod pg;
 pub mod plan;
 pub mod pool;
+pub mod qos;
 pub mod s3;
 pub mod slow;
 pub mod status;

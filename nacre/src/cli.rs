@@ -101,7 +101,7 @@ enum Command {
     /// Manage OSDs, the daemons that store data.
     #[command(subcommand)]
     Osd(admin::osd::OsdCommand),
-    /// List, wipe, eject and convert this host's disks.
+    /// List, wipe, eject, convert and encrypt this host's disks.
     #[command(subcommand)]
     Device(host::device::DeviceCommand),
     /// Manage pools.
@@ -139,6 +139,12 @@ enum Command {
     /// Manage entities, their capabilities and their credentials.
     #[command(subcommand)]
     Auth(admin::auth::AuthCommand),
+    /// Replace the cluster's certificate authority.
+    #[command(subcommand)]
+    Ca(admin::ca::CaCommand),
+    /// Limit the IOPS and bandwidth of images, subvolumes, buckets and pools.
+    #[command(subcommand)]
+    Qos(admin::qos::QosCommand),
     /// Take periodic snapshots of images and subvolumes.
     #[command(subcommand)]
     Schedule(crate::schedule::ScheduleCommand),
@@ -272,6 +278,8 @@ impl Cli {
             Command::Fs(command) => command.run(&context).map(done),
             Command::Mds(command) => command.run(&context).map(done),
             Command::Auth(command) => command.run(&context).map(done),
+            Command::Ca(command) => command.run(&context).map(done),
+            Command::Qos(command) => command.run(&context).map(done),
             Command::Log(args) => admin::status::log(&context, &args).map(done),
             Command::Schedule(command) => command.run(&context).map(done),
             Command::Backup(command) => command.run(&context).map(done),

@@ -39,7 +39,7 @@ impl DashboardArgs {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         let credentials = context.credentials()?;
         if self.ca {
-            let pem = credentials.ca_pem;
+            let pem = nacre_host::rotation::trusted_cas(context)?;
             output::print(context.format, &json!({ "certificate": pem }), |_| pem.clone());
             Ok(())
         } else if self.local {

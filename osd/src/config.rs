@@ -114,6 +114,10 @@ impl Default for Tunables {
 }
 
 impl Tunables {
+    /// The central settings of fair sharing, with their defaults.
+    #[doc(hidden)]
+    pub const DEPTHS: [(&str, u64); 2] = [("osd_shared_depth", 128), ("osd_quiet_depth", 4)];
+
     /// All that can be set centrally.
     pub fn names() -> impl Iterator<Item = &'static str> {
         Tunables::NAMES.into_iter().chain(["osd_scrub_auto_repair"])

@@ -16,6 +16,7 @@
 //! | `objects` | what operations on objects mean: data, snapshots, watchers, rights |
 //! | `stages` | where the time of measured operations goes |
 //! | `perf` | cumulative performance counters |
+//! | `qos` | limits, and fair shares between tenants |
 //! | `pg` | what a PG remembers, what PGs share, and what they see of the world |
 //! | `peering` | from the start of an interval to one history that all members agree on |
 //! | `replication` | writes to all members, their commits, read leases |
@@ -38,6 +39,7 @@ mod operations;
 mod peering;
 mod perf;
 pub mod pg;
+mod qos;
 mod recovery;
 mod replication;
 mod scrub;

@@ -17,6 +17,7 @@ mod maps;
 mod maps_keeper;
 mod open;
 mod pg_stats;
+mod qos;
 mod receive;
 mod rejoin;
 mod report;
@@ -291,6 +292,7 @@ impl<S: ObjectStore> Osd<S> {
                 self.core.touch(id);
                 self.meet_again(now, id, out);
             }
+            idle &= self.core.phase == Phase::Stopped || !self.run_qos(now, out);
             if idle || self.core.phase == Phase::Stopped {
                 break;
             }

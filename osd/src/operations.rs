@@ -1,6 +1,7 @@
 //! Clients' operations on the primary: their queues, what they wait for, how they run and are
 //! answered.
 
+mod admission;
 mod execute;
 mod listing;
 mod pipeline;

@@ -23,6 +23,7 @@ pub(crate) use journal::{JournalClock, JournalTimes};
 pub(crate) use log::{StageLog, Subject};
 pub(crate) use writes::{MeasuredWrite, MeasuredWrites};
 
+use nacre_types::wording::Phrase;
 use nacre_types::{Instant, Needs, OsdId};
 
 /// What an operation's time on its primary is for.
@@ -47,11 +48,15 @@ pub enum Part {
     ReplicaQueue,
     ReplicaWrite,
     ReplicaFlush,
+    /// Credit of a QoS limit.
+    Limit,
+    /// The turns of other tenants.
+    Share,
 }
 
 impl Part {
     /// Every part, at the index that is its number.
-    pub const ALL: [Part; 12] = [
+    pub const ALL: [Part; 14] = [
         Part::Pg,
         Part::Lock,
         Part::Recovery,
@@ -64,6 +69,8 @@ impl Part {
         Part::ReplicaQueue,
         Part::ReplicaWrite,
         Part::ReplicaFlush,
+        Part::Limit,
+        Part::Share,
     ];
 
     /// The part's name in answers to `stages`, by which `nacre why-slow` knows it.
@@ -81,6 +88,8 @@ impl Part {
             Part::ReplicaQueue => "replica_queue",
             Part::ReplicaWrite => "replica_write",
             Part::ReplicaFlush => "replica_flush",
+            Part::Limit => "limit",
+            Part::Share => "share",
         }
     }
 
@@ -93,6 +102,8 @@ impl Part {
             | Needs::EarlierLease { .. }
             | Needs::Lease(_)
             | Needs::Flag(_) => Part::Pg,
+            Needs::Room => Part::Share,
+            Needs::Refusal(why) if Phrase::Limit.is_in(why) => Part::Limit,
             _ => Part::Recovery,
         }
     }
@@ -117,6 +128,8 @@ pub(crate) struct Stopwatch {
     spent_ns: [u64; Part::ALL.len()],
     /// In the order they committed.
     members: Vec<MemberTimes>,
+    /// The QoS limit that has held it back.
+    limit: Option<String>,
 }
 
 impl Stopwatch {
@@ -130,6 +143,7 @@ impl Stopwatch {
                 since: now,
                 spent_ns,
                 members: Vec::new(),
+                limit: None,
             })
         })
     }
@@ -143,6 +157,14 @@ impl Stopwatch {
     /// A queued operation waits for that.
     pub fn waits(&mut self, now: Instant, needs: &Needs) {
         self.turn(now, Part::of(needs));
+    }
+
+    /// The limit has also held back the operations before it, so the wait for those is the limit's.
+    pub fn was_limited(&mut self, now: Instant, limit: &str) {
+        self.turn(now, Part::Lock);
+        self.spent_ns[Part::Limit as usize] +=
+            std::mem::take(&mut self.spent_ns[Part::Lock as usize]);
+        self.limit = Some(format!("{}{limit}", Phrase::Limit));
     }
 
     /// All members have committed the write: the wait for it is the last one's.

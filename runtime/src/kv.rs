@@ -1,6 +1,7 @@
 //! RocksDB, twice: under an OSD's store ([`RocksKv`], without a write-ahead log of its own because
 //! the store's journal is one) and under a monitor ([`MonStore`], every write synced).
 
+mod cipher;
 mod completeness;
 mod flusher;
 mod handle;
@@ -13,6 +14,7 @@ mod tests;
 mod wal;
 mod written_logs;
 
+pub use cipher::Cipher;
 pub use flusher::{KvFlushed, KvFlushes};
 pub use mon_store::{MonStore, MonWrite, Persisted};
 pub use options::KvConfig;

@@ -156,6 +156,17 @@ impl Store {
         Ok(())
     }
 
+    /// Stores what `reseal` makes of a key's secret, unless the key changes or goes meanwhile.
+    pub async fn reseal_key(
+        &self,
+        id: &str,
+        reseal: &dyn Fn(&[u8]) -> Option<Bytes>,
+    ) -> Result<()> {
+        let Some((record, seen)) = self.shared.keys.get(id).await? else { return Ok(()) };
+        let Some(secret) = reseal(&record.secret) else { return Ok(()) };
+        self.shared.keys.put(id, &KeyRecord { secret, ..record }, Some(seen)).await.map(drop)
+    }
+
     /// Whose key that is, and its secret.
     pub async fn key(&self, id: &str) -> Result<KeyRecord> {
         let found = self.shared.key_reads.get(id).await?;

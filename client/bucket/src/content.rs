@@ -36,6 +36,7 @@ enum Extent {
 /// The content of an object, or a part of it, from front to back.
 pub struct Content {
     pool: Pool,
+    bucket: Tree,
     cache: Option<PieceCache>,
     /// Of the upload, for small parts.
     parts: Option<Tree>,
@@ -65,6 +66,7 @@ impl Bucket {
             pool: self.store.pool().clone(),
             cache: self.store.shared.pieces.borrow().clone(),
             parts: None,
+            bucket: self.tree.clone(),
             ready: Bytes::new(),
             extents: VecDeque::new(),
             reading: Window::new(),
@@ -160,7 +162,9 @@ impl Content {
                 let cache = self.cache.clone().zip(key.ok());
                 range.start = end;
                 let is_over = range.is_empty();
-                self.reading.begin(read_through(cache, read(object, offset, length))).await;
+                self.reading
+                    .begin(read_through(cache, read(object, self.bucket.clone(), offset, length)))
+                    .await;
                 if !is_over {
                     return true;
                 }
@@ -187,9 +191,15 @@ async fn read_through(
     }
 }
 
-async fn read(object: nacre_client::Object, offset: u64, length: u64) -> Result<Bytes> {
+async fn read(
+    object: nacre_client::Object,
+    bucket: Tree,
+    offset: u64,
+    length: u64,
+) -> Result<Bytes> {
     let gone = |why: &str| Error::Gone(format!("object {}: {why}", object.name()));
-    match object.read(offset, length).await {
+    let request = nacre_client::ObjectRequest::new().read(offset, length).for_bucket(bucket.name());
+    match object.run(request).await.map(|response| response.data(0)) {
         Ok(bytes) if bytes.len() as u64 == length => Ok(bytes),
         Ok(_) => Err(gone("it is too short")),
         Err(error) if error.code == ErrorCode::NotFound => Err(gone("it is not there")),

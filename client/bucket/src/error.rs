@@ -56,7 +56,8 @@ impl Error {
         }
     }
 
-    pub(crate) fn is(&self, wanted: Reason) -> bool {
+    #[doc(hidden)]
+    pub fn is(&self, wanted: Reason) -> bool {
         self.reason() == Some(wanted)
     }
 

@@ -141,6 +141,16 @@ impl Bucket {
         self.ask(&amend.key.clone(), amend).await
     }
 
+    /// Like [`Bucket::amend`], if the version still has this `extra`. It needs level 3.
+    pub async fn amend_if(&self, amend: Amend, extra: Bytes) -> Result<Stored> {
+        self.ask(&amend.key.clone(), nacre_index::AmendIfExtra::new(amend, extra)).await
+    }
+
+    /// The object group by which the OSDs know this bucket, for QoS.
+    pub fn group(&self) -> &str {
+        self.tree.name()
+    }
+
     /// The newest version of a key, if it is an object.
     pub async fn head(&self, key: &Bytes) -> Result<Option<Got>> {
         let get = Get { key: key.clone(), head: true, ..Get::default() };

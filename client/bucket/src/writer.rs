@@ -220,12 +220,12 @@ impl Writer {
         let offset = self.sent % PIECE_BYTES;
         self.sent += bytes.len() as u64;
         self.sizes.push_back(bytes.len());
-        let write = async move {
-            match offset {
-                0 => Ok(piece.write_full(bytes).await?),
-                _ => Ok(piece.write(offset, bytes).await?),
-            }
-        };
+        let (Place::Key(bucket, _) | Place::Part(Upload { bucket, .. }, _)) = &self.place;
+        let request = nacre_client::ObjectRequest::new();
+        let request =
+            if offset == 0 { request.write_full(bytes) } else { request.write(offset, bytes) };
+        let request = request.for_bucket(bucket.group());
+        let write = async move { Ok(piece.run(request).await.map(drop)?) };
         self.writing.begin(write).await;
         Ok(())
     }

@@ -11,11 +11,14 @@ mod ca;
 mod certificate;
 mod credentials;
 pub(crate) mod monitor_list;
+mod rotation;
 mod verifier;
 
 pub use ca::{CaError, ClusterCa, Identity, Validity};
 pub use certificate::{CertificateInfo, CertificateProblem};
-pub(crate) use certificate::{ca_subject, der_from_pem, issue_number};
+pub(crate) use certificate::{
+    all_from_pem, ca_subject, der_from_pem, is_signed_by, issue_number, issuer_generation,
+};
 pub use credentials::{Credentials, CredentialsError, MonAddress};
 pub(crate) use verifier::{client_config, server_config};
 

@@ -122,7 +122,9 @@ impl Objecter {
         let code = ErrorCode::from_raw(reply.code);
         if code == ErrorCode::TryAgain {
             // One that a former primary sent says nothing about the present one.
-            if !stale {
+            if !stale && nacre_types::wording::Phrase::Limit.is_in(&reply.message) {
+                self.on_limited(now, seq, out);
+            } else if !stale {
                 self.refused_for_now(now, seq, reply.message);
             }
             return;

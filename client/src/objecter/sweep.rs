@@ -17,6 +17,7 @@ const RESEND_AFTER: Duration = Duration::from_secs(5);
 impl Objecter {
     pub(super) fn sweep(&mut self, now: Instant, out: &mut Outbox<ClientEffect>) {
         self.next_retry = None;
+        self.extend_queued(now);
         let mut again = Vec::new();
         let mut late = Vec::new();
         for (&seq, call) in &self.calls {

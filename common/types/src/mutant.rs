@@ -330,6 +330,12 @@ mutants! {
     MirrorIgnoresLineage "mirror-ignores-lineage" "a copy follows a peer whose history has parted from its own",
     #[cfg(feature = "mutants")]
     MirrorPrunesBase "mirror-prunes-base" "retention removes the last common point",
+    #[cfg(feature = "mutants")]
+    LimitPerOsd "limit-per-osd" "each OSD allows the whole of a QoS limit",
+    #[cfg(feature = "mutants")]
+    LimitAwaitsDead "limit-awaits-dead" "an OSD waits for a QoS grant that was lost",
+    #[cfg(feature = "mutants")]
+    SharesIgnored "shares-ignored" "a busy OSD serves tenants in the order of arrival",
 }
 
 /// Whether this is the bug that runs.

@@ -32,6 +32,8 @@ pub enum Phrase {
     Operation,
     /// The monitors keep an OSD down because of the network. Two hosts follow.
     Link,
+    /// Starts [`Needs::Refusal`](crate::Needs::Refusal) for a request that waits for a QoS limit.
+    Limit,
 }
 
 impl Phrase {
@@ -48,6 +50,7 @@ impl Phrase {
             Phrase::StoreFailed => "the store has failed",
             Phrase::Operation => "osd_op ",
             Phrase::Link => "the link between",
+            Phrase::Limit => "the QoS limit of ",
         }
     }
 
@@ -104,6 +107,7 @@ mod tests {
             (Phrase::StoreFailed, "the store has failed"),
             (Phrase::Operation, "osd_op "),
             (Phrase::Link, "the link between"),
+            (Phrase::Limit, "the QoS limit of "),
         ] {
             assert_eq!(phrase.to_string(), released);
         }

@@ -11,7 +11,7 @@
 use crate::peer::{self, Settings, UNPAIRED, entity, job_id};
 use anyhow::{Context as _, Result, anyhow, ensure};
 use base64_simd::URL_SAFE_NO_PAD as BASE64;
-use nacre_admin::auth::{Caps, GetOrCreate, Issued};
+use nacre_admin::auth::{Caps, GetOrCreate, Issued, Renew};
 use nacre_admin::job::{GetRemote, Remote};
 use nacre_client::{Cluster, ErrorCode, Object, Pool, if_found};
 use nacre_net::client::{Connection, connect};
@@ -225,6 +225,37 @@ impl Session {
     pub fn site(&self, settings: &Settings, namespace: &str) -> nacre_mirroring::Site {
         let connect = crate::mounts::connector(self.credentials.clone());
         settings.site(&self.pool, namespace).connecting(connect)
+    }
+
+    /// Stores a certificate of the peer's newest CA, and the CAs that it trusts. Returns whether
+    /// this session is outdated by that.
+    pub async fn follow_ca(&self, local: &Pool) -> Result<bool> {
+        let mut own = self.credentials.clone();
+        // Monitors of earlier releases have no such command, and only one CA.
+        let Ok(keys) = self.pool.cluster().ask(&nacre_admin::keys::Status {}).await else {
+            return Ok(false);
+        };
+        if !own.trust(&keys.ca) {
+            return Ok(false);
+        }
+        let Some(stored) = credentials(local).await?.filter(|it| it.key_pem == own.key_pem) else {
+            return Ok(true);
+        };
+        let csr = Identity::from_pem(&own.key_pem)?.signing_request(&own.entity)?;
+        let cert_pem = self
+            .pool
+            .cluster()
+            .ask(&Renew { csr })
+            .await?
+            .cert
+            .context("the peer sent no certificate")?;
+        store_peer(
+            local.cluster(),
+            local.name(),
+            &Credentials { cert_pem, ca_pem: keys.ca, ..stored },
+        )
+        .await?;
+        Ok(true)
     }
 
     /// Stores the peer's present monitors, unless they are those of `known`.

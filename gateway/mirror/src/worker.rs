@@ -107,7 +107,9 @@ impl Worker {
     /// After a failure it connects anew, with the credential that is stored then.
     async fn look(&self) -> Result<View> {
         let session = match &*self.view() {
-            View::Reached(session, _) => Some(session.clone()),
+            View::Reached(session, _) if !session.follow_ca(&self.pool).await? => {
+                Some(session.clone())
+            }
             _ => Session::to_peer(&self.pool, PEER_TIMEOUT).await?.map(Rc::new),
         };
         let Some(session) = session else { return Ok(View::Unpaired) };

@@ -104,10 +104,13 @@ impl Inner {
         access_key: &str,
         token: Option<&str>,
     ) -> S3Result<(Identity, String)> {
-        let session = token
-            .filter(|token| !token.is_empty())
-            .map(|token| Session::open(&self.seal, access_key, token, self.now_ms()));
-        let session = session.transpose()?;
+        let session = match token.filter(|token| !token.is_empty()) {
+            Some(token) => {
+                let seal = Box::pin(self.current_seal(false)).await?;
+                Some(Session::open(&seal, access_key, token, self.now_ms())?)
+            }
+            None => None,
+        };
         let access_key = session.as_ref().map_or(access_key, |session| &session.parent_key);
         let unknown = || s3_error!(InvalidAccessKeyId, "the access key ID does not exist");
         if access_key.is_empty() || access_key.len() > 128 {
@@ -132,7 +135,12 @@ impl Inner {
             identity.policies.extend(session.policy.clone());
             return Ok((identity, session.secret_key.clone()));
         }
-        let secret = self.seal.open_secret(access_key, &record.secret).ok_or_else(|| {
+        let mut secret = self.seal.borrow().1.open_secret(access_key, &record.secret);
+        if secret.is_none() {
+            secret =
+                Box::pin(self.current_seal(true)).await?.open_secret(access_key, &record.secret);
+        }
+        let secret = secret.ok_or_else(|| {
             tracing::error!("cannot decrypt the secret of access key {access_key}");
             s3_error!(
                 InternalError,

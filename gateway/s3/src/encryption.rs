@@ -5,7 +5,9 @@
 mod chunks;
 mod cipher;
 mod master_keys;
+mod rewrap;
 mod transfer;
+mod vault;
 
 pub use chunks::{Decryptor, Encryptor, stored_length};
 pub use cipher::Secret;

@@ -27,7 +27,8 @@ pub struct Gateway(Arc<SendWrapper<Rc<Inner>>>);
 /// What all requests of one worker share.
 pub struct Inner {
     pub store: Store,
-    pub seal: Seal,
+    /// With the time at which it was read.
+    pub seal: RefCell<(std::time::Instant, Rc<Seal>)>,
     pub accounts: Accounts,
     pub master_keys: MasterKeys,
     /// Parsed lifecycle rules, by the setting that holds them.
@@ -42,7 +43,7 @@ impl Gateway {
         let inner = Inner {
             master_keys: MasterKeys::new(store.clone()),
             store,
-            seal,
+            seal: RefCell::new((std::time::Instant::now(), Rc::new(seal))),
             accounts: Accounts::default(),
             lifecycles: RefCell::default(),
             state,

@@ -73,6 +73,7 @@ pub use level::{pool_name, require_level};
 pub use lifecycle::read_rules;
 pub use origin::Network;
 pub use policy::check_key_policy;
+pub use seal::reseal::{has_secrets, reseal};
 pub use seal::{KeyPair, Seal, SealError};
 pub use server::Server;
 pub use shared::{SharedState, Transport};

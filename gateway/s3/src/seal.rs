@@ -1,13 +1,17 @@
 //! Secrets of access keys as they are stored.
 //!
 //! A signature can only be checked by whoever has the secret, so it must be kept in a form that can
-//! be undone. It is encrypted with a key that lies in the same pool: secrets are not seen in
-//! listings, dumps and logs, and **whoever may read all of the pool can still get at them**, as at
-//! every object in it.
+//! be undone. It is encrypted with a key that the monitors give only to gateways. A pool from before
+//! level 3 contains its own key until it is resealed.
 
+pub(crate) mod record;
+pub(crate) mod reseal;
+
+use crate::encryption::Secret;
 use bytes::Bytes;
-use nacre_client::{ErrorCode, ObjectRequest, Pool};
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use nacre_client::Pool;
+use record::{Record, root_keys};
+use ring::aead::{Aad, LessSafeKey, NONCE_LEN, Nonce};
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 /// The object that holds the key.
@@ -28,6 +32,9 @@ pub enum SealError {
 /// The key, for AES-256-GCM, under which the secrets of a pool's access keys are stored.
 pub struct Seal {
     key: LessSafeKey,
+    /// The earlier ones may have leaked, so they open stored secrets but no session token.
+    all_keys: Vec<LessSafeKey>,
+    record: Record,
 }
 
 /// An access key and its secret, as a user gets them.
@@ -63,22 +70,12 @@ fn text(length: usize, letters: &[u8]) -> Result<String, SealError> {
 impl Seal {
     /// The seal of a pool, made by whoever needs it first.
     pub async fn open(pool: &Pool) -> Result<Seal, SealError> {
-        let object = pool.object(OBJECT);
-        let key = match object.read(0, KEY_BYTES as u64).await {
-            Err(error) if error.code == ErrorCode::NotFound => {
-                let new = Bytes::copy_from_slice(&random::<KEY_BYTES>()?);
-                let made = ObjectRequest::new().create(true).write_full(new.clone());
-                match object.run(made).await {
-                    Err(error) if error.code == ErrorCode::AlreadyExists => {
-                        object.read(0, KEY_BYTES as u64).await?
-                    }
-                    result => result.map(|_| new)?,
-                }
-            }
-            result => result?,
-        };
-        let key = UnboundKey::new(&AES_256_GCM, &key).map_err(|_| SealError::Damaged)?;
-        Ok(Seal { key: LessSafeKey::new(key) })
+        let record = Record::load(pool).await?;
+        let roots = if record.generation().is_some() { root_keys(pool).await? } else { Vec::new() };
+        let all = roots.iter().map(|root| root.derive(OBJECT)).chain(record.own_key(&roots));
+        let all_keys = Vec::from_iter(all.map(|key: Secret| key.cipher()));
+        let key = all_keys.get(record.generation().unwrap_or(0)).ok_or(SealError::Damaged)?;
+        Ok(Seal { key: key.clone(), all_keys, record })
     }
 
     /// Bound to its access key: it is of no use in another one's place.
@@ -96,11 +93,20 @@ impl Seal {
     /// Undoes `seal`. `None` if the bytes are damaged, or were sealed for another access key or
     /// under another seal.
     pub fn open_secret(&self, access_key: &str, sealed: &[u8]) -> Option<String> {
+        self.all_keys.iter().rev().find_map(|key| Seal::open_with(key, access_key, sealed))
+    }
+
+    /// Like `open_secret`, for what a client sends.
+    pub(crate) fn open_token(&self, access_key: &str, sealed: &[u8]) -> Option<String> {
+        Seal::open_with(&self.key, access_key, sealed)
+    }
+
+    fn open_with(key: &LessSafeKey, access_key: &str, sealed: &[u8]) -> Option<String> {
         let (nonce, sealed) = sealed.split_at_checked(NONCE_LEN)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
         let mut sealed = sealed.to_vec();
         let bound = Aad::from(access_key.as_bytes());
-        let secret = self.key.open_in_place(nonce, bound, &mut sealed).ok()?;
+        let secret = key.open_in_place(nonce, bound, &mut sealed).ok()?;
         String::from_utf8(secret.to_vec()).ok()
     }
 }

@@ -107,6 +107,7 @@ impl Inner {
                 let asker =
                     Asker::new(identity, ASSUME_ROLE, target, headers, origin, shared, charge);
                 asker.check_assume_role(parameters.get("RoleArn").map_or("", String::as_str))?;
+                self.current_seal(true).await?;
                 let output = self.assume_role(&asker.identity, &parameters)?;
                 Ok(result("AssumeRole", &exchange.id, |xml| {
                     xml.content("AssumeRoleResult", &output)
@@ -179,7 +180,7 @@ impl Inner {
                 assumed_role_id: user.into(),
             }),
             credentials: Some(Credentials {
-                session_token: session.token(&self.seal, &access_key).map_err(failed)?,
+                session_token: session.token(&self.seal.borrow().1, &access_key).map_err(failed)?,
                 access_key_id: access_key,
                 expiration: crate::version::time(until_ms),
                 secret_access_key: session.secret_key,

@@ -23,7 +23,8 @@ pub fn issue(
     })?;
     let cert_pem = issued.cert.context("the monitors' reply contains no certificate")?;
     // Loaded now, it has the monitors of the present monmap.
-    let own = context.credentials()?;
+    let mut own = context.credentials()?;
+    own.trust(&issued.ca);
     Ok(Credentials { entity: entity.clone(), cert_pem, key_pem: identity.key_pem(), ..own })
 }
 

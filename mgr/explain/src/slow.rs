@@ -30,13 +30,15 @@ use std::time::Duration;
 
 /// Every stage, in the order an operation passes them: its name in records, and what people call
 /// it.
-const STAGES: [(&str, &str); 15] = [
+const STAGES: [(&str, &str); 17] = [
     ("client_queue", "client: queue"),
     ("retries", "client: refused or lost, sent again"),
     ("network", "network: client and primary"),
     ("pg", "primary: PG not active, or no lease"),
     ("lock", "primary: earlier operations on the object"),
     ("recovery", "primary: object in recovery or scrub"),
+    ("limit", "primary: booking under a QoS limit"),
+    ("share", "primary: taking turns with other tenants"),
     ("read", "primary: disk reads"),
     ("commit", "primary: commit of a request sent twice"),
     ("journal_queue", "primary: queue of the journal"),

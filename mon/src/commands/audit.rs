@@ -15,7 +15,7 @@ const COMMAND_BYTES_MAX: usize = 40;
 const ARGUMENTS_BYTES_MAX: usize = 500;
 const WRITE: Access = Access { read: false, write: true, execute: false };
 
-fn is_admin(state: &Service, entity: &EntityName) -> bool {
+pub(super) fn is_admin(state: &Service, entity: &EntityName) -> bool {
     state.auth.caps(entity, "mon").is_some_and(|caps| caps.allow_anywhere(WRITE))
 }
 

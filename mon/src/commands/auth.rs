@@ -17,7 +17,7 @@ pub(crate) const ENTITIES_MAX: usize = 20_000;
 pub(crate) const AUTHMAP_BYTES_MAX: usize = 8 << 20;
 const CAP_BYTES_MAX: usize = 4_096;
 
-fn show(entity: &EntityName, entry: &AuthEntry) -> Entity {
+pub(super) fn show(entity: &EntityName, entry: &AuthEntry) -> Entity {
     let caps = entry.caps.iter().map(|(service, caps)| (service.clone(), caps.to_string()));
     Entity { entity: entity.clone().into(), caps: caps.collect(), created_ms: entry.created_ms }
 }
@@ -168,16 +168,21 @@ fn check_room(state: &Service) -> Result<(), Failure> {
     )))
 }
 
-pub(super) fn renew(draft: &Draft<'_>, context: &Context<'_>) -> Result<Done<Issued>, Failure> {
+pub(super) fn renew(draft: &mut Draft<'_>, context: &Context<'_>) -> Result<Done<Issued>, Failure> {
     let entry = draft.auth(context.entity).ok_or_else(|| no_entity(context.entity))?;
-    Ok(issued(draft, context, show(context.entity, entry)))
+    let entity = show(context.entity, entry);
+    Ok(issued(draft, context, entity))
 }
 
-fn issued(draft: &Draft<'_>, context: &Context<'_>, entity: Entity) -> Done<Issued> {
+pub(super) fn issued(draft: &mut Draft<'_>, context: &Context<'_>, entity: Entity) -> Done<Issued> {
+    // The entity of a scrape token has no caps, and gets the token in place of a certificate.
+    if context.cert_pem.is_some() || entity.caps.is_empty() {
+        super::rotation::note_renewal(draft, &entity.entity.0);
+    }
     Done::new("").with(Issued {
         entity,
         fsid: draft.state.fsid().into(),
-        ca: draft.state.ca_cert_pem.clone(),
+        ca: draft.state.authority().0.into(),
         cert: context.cert_pem.map(String::from),
         mons: mons(draft.monmap()),
     })

@@ -96,7 +96,8 @@ pub(super) fn get(state: &Service, asked: &Get) -> Result<Settings, Failure> {
 }
 
 pub(super) fn dump(state: &Service) -> Settings {
-    let sections = state.config.sections.iter();
+    let sections =
+        state.config.sections.iter().filter(|(who, _)| *who != nacre_admin::qos::SECTION);
     let settings = sections.flat_map(|(who, values)| {
         let setting = |(name, value): (&String, &String)| Setting {
             name: name.clone(),

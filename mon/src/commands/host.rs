@@ -24,7 +24,7 @@ const REMEMBERED_MS: u64 = 7 * 86_400_000;
 const JOINING_MS: u64 = 86_400_000;
 const UNKNOWN: &str = "this cluster does not know the token, or it was withdrawn";
 
-fn check_hex(name: &str, text: &str, digits: usize) -> Result<(), Failure> {
+pub(super) fn check_hex(name: &str, text: &str, digits: usize) -> Result<(), Failure> {
     let legal = text.len() == digits && text.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f'));
     let refused = || Failure::invalid(format!("{name} must have {digits} hexadecimal digits"));
     legal.then_some(()).ok_or_else(refused)
@@ -168,7 +168,7 @@ pub(super) fn join(
     let admitted = Admitted {
         entity: order.entity.clone(),
         fsid: draft.state.fsid().into(),
-        ca: draft.state.ca_cert_pem.clone(),
+        ca: draft.state.authority().0.into(),
         cert: context.cert_pem.map(String::from),
         mons: auth::mons(draft.monmap()),
     };
@@ -185,17 +185,16 @@ pub(super) fn joined(draft: &mut Draft<'_>, context: &Context<'_>) -> Result<Don
     Ok(Done::new("this machine has joined"))
 }
 
+/// The cap of an entity that may add a machine's daemons now.
+pub(super) fn joining_caps<'a>(service: &'a Service, entity: &EntityName) -> Option<&'a Caps> {
+    let write = Access { read: true, write: true, execute: false };
+    let is_recent = service.auth.entities.get(entity)?.created_ms + JOINING_MS >= service.at_ms;
+    service.auth.caps(entity, CAP).filter(|caps| caps.allow_anywhere(write) && is_recent)
+}
+
 /// Whether the entity of a joining machine may give a command that its other caps do not allow.
 pub(super) fn permits(service: &Service, entity: &EntityName, order: &Change) -> bool {
-    let write = Access { read: true, write: true, execute: false };
-    let Some(caps) = service.auth.caps(entity, CAP).filter(|caps| caps.allow_anywhere(write))
-    else {
-        return false;
-    };
-    let made_ms = service.auth.entities.get(entity).map_or(0, |entry| entry.created_ms);
-    if made_ms + JOINING_MS < service.at_ms {
-        return false;
-    }
+    let Some(caps) = joining_caps(service, entity) else { return false };
     let monitor = caps.allow_anywhere(Access::ALL);
     let unused = |id| service.osdmap.osd(id).is_some_and(|info| !info.booted);
     match order {

@@ -2,6 +2,7 @@
 
 use super::{Context, Failure, Reply};
 use crate::service::Service;
+use nacre_admin::s3::GetRootKey;
 use nacre_admin::table::{CONFIRMED, LaterChange, LaterQuestion};
 use nacre_admin::{Change, Question, Request, Rules};
 use nacre_types::EntityName;
@@ -28,6 +29,14 @@ impl Query {
     pub fn permit(&self, state: &Service, entity: &EntityName) -> Result<(), Failure> {
         match self {
             Query::Released(question) => super::permit_question(state, entity, question),
+            Query::Later(LaterQuestion::GetRootKeys(asked)) => {
+                let first = Question::S3RootKey(GetRootKey { pool: asked.pool.clone() });
+                super::permit_question(state, entity, &first)
+            }
+            // Its answer depends on the sender, who need only be known.
+            Query::Later(question @ LaterQuestion::GetDiskKeys(_)) => {
+                super::has_right(state, entity, question.rules()).map(drop)
+            }
             Query::Later(question) if super::has_right(state, entity, question.rules())? => Ok(()),
             Query::Later(question) => Err(super::refused(entity, question.rules())),
         }

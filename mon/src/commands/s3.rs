@@ -3,12 +3,14 @@
 use super::{Context, Done, Failure, upgrade};
 use crate::census::RECONNECT_TIME;
 use crate::draft::Draft;
+use crate::recovery::derive;
 use crate::service::Service;
+use crate::service::keys::S3_SECRETS;
+use nacre_admin::keys::RootKeys;
 use nacre_admin::s3::{Certified, Certify, GetRootKey, RequireLevel, RootKey};
 use nacre_maps::Access;
 use nacre_types::{EntityName, Feature};
 use nacre_wire::ErrorCode;
-use ring::hmac;
 
 const NAMES_MAX: usize = 100;
 
@@ -24,12 +26,16 @@ fn no_pool(name: &str) -> Failure {
     Failure::new(ErrorCode::NotFound, format!("there is no pool '{name}'"))
 }
 
-/// Derived from the CA's key, so every monitor and every recovery copy has it from the first day.
+/// Derived from the CAs' keys, so every monitor and every recovery copy has them from the first day.
+pub(super) fn root_keys(state: &Service, pool: &str) -> Result<RootKeys, Failure> {
+    let (id, _) = super::pool::find_in(&state.osdmap, pool)?;
+    let purpose = format!("nacre-s3-root-1.{}", id.0);
+    let secrets = [&*state.ca_key_pem].into_iter().chain(state.key(S3_SECRETS).split_whitespace());
+    Ok(RootKeys(secrets.map(|secret| derive(secret.as_bytes(), &[purpose.as_bytes()])).collect()))
+}
+
 pub(super) fn root_key(state: &Service, asked: &GetRootKey) -> Result<RootKey, Failure> {
-    let (id, _) = super::pool::find_in(&state.osdmap, &asked.pool)?;
-    let secret = hmac::Key::new(hmac::HMAC_SHA256, state.ca_key_pem.as_bytes());
-    let tag = hmac::sign(&secret, format!("nacre-s3-root-1.{}", id.0).as_bytes());
-    Ok(RootKey { key: *tag.as_ref().first_chunk().expect("SHA-256 has 32 bytes") })
+    Ok(RootKey { key: root_keys(state, &asked.pool)?.0[0] })
 }
 
 pub(super) fn require_level(

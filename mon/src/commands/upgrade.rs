@@ -139,6 +139,11 @@ pub(super) fn finish(draft: &mut Draft<'_>, census: &Census) -> Result<Done<Fini
     let mut text = format!("The cluster is at level {newest_level}.");
     if level < newest_level {
         draft.step.flags = Some(draft.flags().with_level(Level::NEWEST));
+        if !draft.state.osdmap.has(Feature::Encryption) {
+            text += "\nOSDs no longer keep the recovery key: save recovery.key from a monitor's \
+                     directory outside the cluster. To end the secrets that their disks have had, \
+                     run `nacre ca rotate`, and replace S3's access keys.";
+        }
     }
     if !outdated_osds.is_empty() {
         text = format!("{text}\n{}", outdated_note(&outdated_osds));
@@ -162,7 +167,14 @@ pub(super) fn require_clients(
     let mons = &draft.monmap().mons;
     let knows_its_clients =
         |raft_id: u64| census.mons.get(&raft_id).is_some_and(|mon| mon.is_settled);
+    // A gateway whose monitor is down moves to another, and S3's keys must be replaceable meanwhile.
+    let is_s3 = pool
+        .and_then(|id| draft.pool(id))
+        .is_some_and(|it| it.applications.iter().any(|name| name == "rgw"));
+    let is_known =
+        is_s3 && level.has(Feature::Encryption) && census.mons.values().any(|mon| mon.is_settled);
     if level.has(Feature::Levels)
+        && !is_known
         && let Some((name, _)) = mons.iter().find(|(_, mon)| !knows_its_clients(mon.raft_id))
     {
         let text = format!(

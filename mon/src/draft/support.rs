@@ -80,6 +80,30 @@ impl Draft<'_> {
         all
     }
 
+    /// Like `Service::key`.
+    pub fn key(&self, name: &str) -> &str {
+        let mut changes = self.support.iter().rev().filter(|change| change.key == name);
+        let changed = changes.find_map(|change| match &change.effect {
+            Some(Effect::SetKey(value)) => Some(value.as_str()),
+            Some(Effect::RemoveKey(())) => Some(""),
+            _ => None,
+        });
+        changed.unwrap_or_else(|| self.state.key(name))
+    }
+
+    /// An empty value removes the record.
+    pub fn set_key(&mut self, name: &str, value: &str) {
+        let effect =
+            if value.is_empty() { Effect::RemoveKey(()) } else { Effect::SetKey(value.into()) };
+        self.change_support(name, effect);
+    }
+
+    /// Has the monmap sent to all subscribers again, because the CAs travel with it.
+    pub fn republish_monmap(&mut self) {
+        let monmap = self.monmap.get_or_insert_with(|| self.state.monmap.clone());
+        monmap.epoch = self.state.monmap.epoch.next();
+    }
+
     pub fn schedule_count(&self) -> usize {
         let changed = self.support.iter().map(|change| &change.key);
         let keys: BTreeSet<&String> = self.state.support.schedules.keys().chain(changed).collect();

@@ -87,6 +87,10 @@ codes! {
         "A host is set aside"
         "Its data is not rebuilt elsewhere, however long it is down"
         "when it is back, run `nacre host maintenance exit HOST`";
+    KEY_ROTATION_UNFINISHED Warning "operations/keys.md#replace-the-ca"
+        "A key has a successor, and the old one is still valid"
+        "A leaked key keeps working"
+        "finish the rotation with the command that `nacre health detail` shows";
     LIMIT_NEAR_FULL Warning "reference/limits.md"
         "The number of entities, pools, subvolumes or snapshots is at 80 % of a limit"
         "At the limit, no more can be created"
@@ -226,6 +230,10 @@ codes! {
         "replace the disk: `nacre osd out osd.N`, wait for `nacre osd safe-to-destroy osd.N`, \
          `nacre device eject osd.N` on its host, `nacre osd rm osd.N`, then `nacre host add` and \
          `nacre join TOKEN --disk DEVICE`. To keep it, run `nacre osd clear-errors osd.N`";
+    OSD_UNENCRYPTED Warning "operations/encryption.md#encrypt-an-existing-cluster"
+        "Some OSDs are encrypted, and others are not"
+        "Anyone who takes such a disk can read its replicas"
+        "run `nacre device encrypt` on its host";
     OSD_UNPLACED Warning ""
         "An OSD is up and `in`, but in no bucket of the CRUSH map"
         "It stores nothing"

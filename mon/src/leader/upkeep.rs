@@ -4,8 +4,8 @@
 
 use super::{Frame, Memory, fullness, links, mds_work, slow_disks, system_disks};
 use crate::balancer::headroom::{Headroom, Risks};
-use crate::commands::maintenance;
 use crate::commands::subvolume::removal;
+use crate::commands::{disk_keys, maintenance, qos, rotation};
 use crate::draft::Draft;
 use crate::log_lines::{MARKED_DOWN, MARKED_OUT, NO_REPORT};
 use crate::options::{mon_number, mon_text};
@@ -24,6 +24,9 @@ pub(crate) fn look_after(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Fra
     fullness::review(draft, memory);
     Risks::review(draft.state, memory, frame.now);
     maintenance::forget_removed(draft);
+    disk_keys::forget_removed(draft);
+    rotation::forget_removed(draft);
+    qos::forget_removed(draft);
     watch_quotas(draft, memory);
     watch_starts(draft, memory);
     crate::pg_count::advance(draft, memory, frame);

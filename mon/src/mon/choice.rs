@@ -280,7 +280,7 @@ impl Mon {
         if self.choice.as_ref().is_none_or(|choice| choice.witness != *from) {
             return;
         }
-        let copy = StateCopy::open(&offer.state_copy, &RecoveryKey::of(&self.service.ca_key_pem));
+        let copy = StateCopy::open(&offer.state_copy, &RecoveryKey::of(self.service.authority().1));
         let survivor = copy
             .map_err(|_| "it has no intact copy of the monitors' state".to_string())
             .and_then(|copy| Survivor::of_osd(&self.identity, &self.service, copy, offer));

@@ -2,12 +2,15 @@
 //! it came in.
 
 use super::{Mon, Out, SILENT_AFTER};
-use crate::commands::{self, COMMAND_BYTES_MAX, Context, Failure, Parsed, Reply, reply_of};
+use crate::commands::{
+    self, COMMAND_BYTES_MAX, Context, Failure, Order, Parsed, Reply, disk_keys, reply_of, rotation,
+};
 use crate::event::MonEffect;
 use crate::forward::Outstanding;
 use crate::leader::{CommandWork, Memory, Origin, Work};
 use nacre_admin::auth::GetOrCreate;
 use nacre_admin::host::Join;
+use nacre_admin::table::LaterChange;
 use nacre_admin::{Change, Question};
 use nacre_history::Verdict;
 use nacre_types::{EntityName, Instant, RequestId};
@@ -222,6 +225,13 @@ impl Mon {
             Change::S3Certify(order) => Some((entity.clone(), order.csr.clone())),
             _ => None,
         });
+        let to_sign = to_sign.or_else(|| match &order {
+            Order::Later(LaterChange::RotateCa(order)) => Some((entity.clone(), order.csr.clone())),
+            Order::Later(LaterChange::BindDisk(order)) => {
+                Some((disk_keys::unlocker_of(&self.service, &entity)?, order.csr.clone()))
+            }
+            _ => None,
+        });
         let input = command.input.clone();
         let work = CommandWork {
             origin,
@@ -257,13 +267,19 @@ impl Mon {
             return self.answer(work.origin, reply_of(Err(failure)), out);
         }
         self.next_sign += 1;
+        let (ca_cert_pem, ca_key_pem) = match (&work.order, self.service.authority()) {
+            (Order::Later(LaterChange::RotateCa(order)), _) => {
+                rotation::with_new_ca(&self.service, order)
+            }
+            (_, (certificates, keys)) => (certificates.into(), keys.into()),
+        };
         if let Some(Change::S3Certify(order)) = work.order.released() {
             out.push(MonEffect::SignServer {
                 token: self.next_sign,
                 names: order.names.clone(),
                 csr_pem,
-                ca_key_pem: self.service.ca_key_pem.clone(),
-                ca_cert_pem: self.service.ca_cert_pem.clone(),
+                ca_key_pem,
+                ca_cert_pem,
             });
             return leader.signing.push((self.next_sign, work));
         }
@@ -281,8 +297,8 @@ impl Mon {
             token: self.next_sign,
             entity,
             csr_pem,
-            ca_key_pem: self.service.ca_key_pem.clone(),
-            ca_cert_pem: self.service.ca_cert_pem.clone(),
+            ca_key_pem,
+            ca_cert_pem,
             issue_number,
         });
     }

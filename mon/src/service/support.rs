@@ -1,6 +1,6 @@
 //! Replicated state from level 2: crash reports, health mutes, snapshot schedules, and the changes
 //! that clients report to the audit log. At level 1 it is empty, and adds no byte to a batch or a
-//! checkpoint. Level 3 adds jobs and their remotes.
+//! checkpoint. Level 3 adds jobs, their remotes, and keys.
 
 use super::job::{StoredJob, StoredRemote};
 use super::schedule::StoredSchedule;
@@ -74,7 +74,7 @@ pub(crate) struct SupportChange {
     /// The ID of a crash, job or remote, a health code or a schedule's target; empty for a claim.
     #[prost(string, tag = "1")]
     pub key: String,
-    #[prost(oneof = "Effect", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(oneof = "Effect", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
     pub effect: Option<Effect>,
 }
 
@@ -104,6 +104,10 @@ pub(crate) enum Effect {
     SetRemote(StoredRemote),
     #[prost(message, tag = "13")]
     RemoveRemote(()),
+    #[prost(string, tag = "14")]
+    SetKey(String),
+    #[prost(message, tag = "15")]
+    RemoveKey(()),
 }
 
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -113,6 +117,8 @@ pub(crate) struct Support {
     pub schedules: BTreeMap<String, StoredSchedule>,
     pub jobs: BTreeMap<String, StoredJob>,
     pub remotes: BTreeMap<String, StoredRemote>,
+    /// The records that [`super::keys`] describes.
+    pub keys: BTreeMap<String, String>,
     /// Indexed by `Claim::by_admin`, then by entity.
     claims: [BTreeMap<String, VecDeque<Claim>>; 2],
 }
@@ -134,6 +140,8 @@ impl Support {
             Some(Effect::RemoveJob(())) => drop(self.jobs.remove(&key)),
             Some(Effect::SetRemote(remote)) => drop(self.remotes.insert(key, remote)),
             Some(Effect::RemoveRemote(())) => drop(self.remotes.remove(&key)),
+            Some(Effect::SetKey(value)) => drop(self.keys.insert(key, value)),
+            Some(Effect::RemoveKey(())) => drop(self.keys.remove(&key)),
             // `Service::parse` and `Service::decode` refuse it.
             None => {}
         }
@@ -146,7 +154,7 @@ impl Support {
             .jobs
             .iter()
             .map(|(id, job)| (id.clone(), StoredJob { runs: Default::default(), ..job.clone() }));
-        Support { jobs: jobs.collect(), ..Support::default() }
+        Support { jobs: jobs.collect(), keys: self.keys.clone(), ..Support::default() }
     }
 
     /// At the limit, the entity with the most claims loses its oldest.
@@ -179,7 +187,8 @@ impl Support {
         let remotes =
             self.remotes.clone().into_iter().map(|(id, one)| (id, Effect::SetRemote(one)));
         let all = crashes.chain(mutes).chain(claims).chain(schedules).chain(jobs).chain(remotes);
-        all.map(|(key, effect)| SupportChange { key, effect: Some(effect) }).collect()
+        let keys = self.keys.clone().into_iter().map(|(name, one)| (name, Effect::SetKey(one)));
+        all.chain(keys).map(|(key, effect)| SupportChange { key, effect: Some(effect) }).collect()
     }
 }
 

@@ -39,6 +39,11 @@ pub enum AuthCommand {
         #[arg(long = "cap", value_name = "SERVICE=CAP", value_parser = cap, required = true)]
         caps: Vec<(String, String)>,
     },
+    /// Replace an entity's credentials while its clients run.
+    ///
+    /// Its present files stay valid until --finish. Repeat the command to see who still uses them.
+    #[command(after_help = examples!("nacre auth rotate client.web -o web.nacre", "nacre auth rotate client.web --finish"))]
+    Rotate(nacre_host::rotation::CredentialArgs),
     /// Remove an entity, which revokes its credential files.
     ///
     /// They stay revoked if you create an entity of the same name again, except in an upgraded
@@ -73,6 +78,7 @@ impl AuthCommand {
                 eprintln!("wrote the credentials of {entity} to {}", output.display());
                 Ok(())
             }
+            AuthCommand::Rotate(args) => args.run(context),
             AuthCommand::Ls => context.run(&Ls {}),
             AuthCommand::Caps { entity, caps } => {
                 let before =

@@ -198,6 +198,11 @@ pub enum OsdCommand {
     Format(osd_local::FormatArgs),
     /// Check the store of a stopped OSD. Exits with status 1 if it finds errors.
     Fsck(osd_local::FsckArgs),
+    /// Replace the keys of encrypted disks while the OSDs serve.
+    ///
+    /// Run it again to see which OSDs still have their old key.
+    #[command(after_help = examples!("nacre osd rotate-key", "nacre osd rotate-key --finish"))]
+    RotateKey(nacre_host::rotation::DiskArgs),
 }
 
 /// The table also shows drains. In JSON, `status` stays `up` or `down`.
@@ -279,6 +284,7 @@ impl OsdCommand {
                 context.run_on_osd(osd, &Status {}, |_, json| outline(json))?;
             }
             OsdCommand::Format(args) => osd_local::format(context, &args)?,
+            OsdCommand::RotateKey(args) => args.run(context)?,
             OsdCommand::Fsck(args) => return osd_local::fsck(context, &args),
         }
         Ok(ExitCode::SUCCESS)

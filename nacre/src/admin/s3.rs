@@ -65,6 +65,10 @@ enum S3Command {
     /// Manage the master keys of server-side encryption.
     #[command(subcommand)]
     Kms(kms::KmsCommand),
+    /// Encrypt the pool's access keys and master keys with the monitors' newest root key.
+    ///
+    /// `nacre ca rotate --finish` does this too. It ends temporary credentials.
+    Reseal,
     /// Print the certificate of the cluster's CA, which clients of `nacre s3 serve --tls` must trust.
     Ca,
 }
@@ -88,8 +92,11 @@ impl S3Args {
             S3Command::Rate(command) => command.run(context, &self.pool),
             S3Command::Usage(args) => args.run(context, &self.pool),
             S3Command::Kms(command) => command.run(context, &self.pool),
+            S3Command::Reseal => context.with_cluster(async |cluster: nacre_client::Cluster| {
+                Ok(nacre_s3::reseal(&open(&cluster, &self.pool).await?).await?)
+            }),
             S3Command::Ca => {
-                let pem = context.credentials()?.ca_pem;
+                let pem = nacre_host::rotation::trusted_cas(context)?;
                 crate::output::print(
                     context.format,
                     &serde_json::json!({ "certificate": pem }),

@@ -91,8 +91,14 @@ impl<S: ObjectStore> Osd<S> {
         if let Message::OsdOp(OsdOp { times: Some(times), .. }) = &packet.message {
             self.core.stages.told(packet.request.client, times);
         }
+        let (request, knows_limits) = (packet.request, packet.level.has(nacre_types::Feature::Qos));
         match self.check_op(now, from, packet) {
-            Ok((id, op)) => self.with_pg(now, out, id, |pg, ctx| pg.admit(ctx, op)),
+            Ok((id, op)) => self.with_pg(now, out, id, |pg, ctx| {
+                pg.admit(ctx, op);
+                if knows_limits {
+                    pg.announce_limit(ctx, request);
+                }
+            }),
             Err((code, message)) => self.refuse_op(asked, not_yet(code), message, out),
         }
     }

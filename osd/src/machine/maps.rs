@@ -143,6 +143,7 @@ impl<S: ObjectStore> Osd<S> {
             }
         };
         core.config_epoch = config.epoch;
+        core.configure_qos(&config);
         let (me, mut tunables) = (EntityName::Osd(core.config.id), core.started_with.clone());
         for name in Tunables::names() {
             if let Some(value) = config.get(&me, name)

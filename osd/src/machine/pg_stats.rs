@@ -112,7 +112,9 @@ impl Pg {
     /// Requests older than that.
     pub fn slow_ops(&self, now: nacre_types::Instant, age: Duration) -> u32 {
         let slow = |op: &&ClientOp| {
-            now.since(op.received) >= age && !matches!(op.stage, Stage::Notifying { .. })
+            now.since(op.received) >= age
+                && !matches!(op.stage, Stage::Notifying { .. })
+                && !self.is_limited(op)
         };
         self.pipeline.ops().filter(slow).count() as u32
     }

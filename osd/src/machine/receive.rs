@@ -76,6 +76,16 @@ impl<S: ObjectStore> Osd<S> {
             Message::Ping(ping) => self.on_ping(&from, &ping, out),
             Message::Pong(pong) => {
                 let EntityName::Osd(osd) = from.entity else { return };
+                if pong.from == super::qos::CARRIER
+                    && let Some(message) = attached(&packet.data)
+                {
+                    return self.on_exchange(
+                        now,
+                        (osd, Address::Session(from.session)),
+                        &message,
+                        out,
+                    );
+                }
                 if osd.0 != pong.from {
                     return;
                 }

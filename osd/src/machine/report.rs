@@ -86,6 +86,7 @@ impl<S: ObjectStore> Osd<S> {
         if !core.requests.doubtful.is_empty() {
             at = at.min(core.timers.confirm_gone);
         }
+        at = at.min(core.shared.qos.next_deadline());
         core.shared.throttle.next_turn().map_or(at, |turn| at.min(turn))
     }
 

@@ -493,6 +493,14 @@ impl Pg {
     ) {
         if reply.code != ErrorCode::TryAgain as i32 {
             let bytes_read = data.bytes.len() as u64;
+            if !ctx.shared.qos.limits.is_empty()
+                && let Some(request) = op.for_qos(ctx.store)
+            {
+                ctx.shared.qos.limits.charge_reply(
+                    &request,
+                    reply.encoded_len() as u64 + bytes_read.saturating_sub(request.nominal_bytes()),
+                );
+            }
             if let Some(stopwatch) = &op.stopwatch {
                 reply.osd_ns =
                     Some(ctx.stages.answered(ctx.now, op.subject(bytes_read), stopwatch));

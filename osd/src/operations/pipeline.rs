@@ -135,7 +135,7 @@ impl Pg {
                     other => other,
                 };
                 match ready {
-                    Readiness::Ready => None,
+                    Readiness::Ready => self.qos_wait(ctx, id),
                     Readiness::Wait(needs) => Some(needs),
                     Readiness::Unfound if no_wait => {
                         self.fail(
@@ -206,6 +206,7 @@ impl Pg {
     /// map.
     pub(crate) fn drop_all_ops(&mut self, ctx: &mut PgContext<'_>) {
         let ops = self.pipeline.take_all();
+        ctx.shared.qos.finish_pg(self.id);
         let text = format!("{} is not the primary of PG {} any more", self.me, self.id);
         for op in ops.values() {
             ctx.shared.queued.give_back(&op.request.client.entity, op.weight);
@@ -222,6 +223,7 @@ impl Pg {
     pub(crate) fn forget(&mut self, ctx: &mut PgContext<'_>, id: u64) -> Option<ClientOp> {
         let op = self.pipeline.remove(id)?;
         self.coding_forget(id);
+        ctx.shared.qos.finish(ctx.now, (self.id, id));
         ctx.shared.queued.give_back(&op.request.client.entity, op.weight);
         Some(op)
     }

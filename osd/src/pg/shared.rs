@@ -45,6 +45,7 @@ pub struct OsdShared {
     /// Memory of clients' requests in all PGs, by the tags of their entities.
     pub queued: Shares<u64>,
     pub(crate) perf: PerfCounters,
+    pub(crate) qos: crate::qos::Qos,
     pub(crate) jobs: job_places::JobPlaces,
     /// The messages about shards that this OSD has sent to itself.
     pub(crate) own_packets: Vec<nacre_wire::Packet>,
@@ -97,6 +98,7 @@ impl OsdShared {
             fullness: Fullness::default(),
             perf: PerfCounters::default(),
             jobs: Default::default(),
+            qos: Default::default(),
             own_packets: Vec::new(),
             is_halted: false,
             marks: Marks::default(),
@@ -243,6 +245,7 @@ impl OsdShared {
         let _ = self.release_local(pg);
         self.remote.remove(&pg);
         self.remote_waiting.retain(|waiting| waiting.pg != pg);
+        self.qos.finish_pg(pg);
         let _ = self.scrub_ended(pg);
     }
 }

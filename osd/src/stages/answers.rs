@@ -84,6 +84,12 @@ impl Record {
         let spent = Part::ALL.into_iter().zip(self.spent_ns).filter(|(_, ns)| *ns > 0);
         let mut stages: BTreeMap<String, u64> =
             spent.map(|(part, ns)| (part.name().to_string(), ns)).collect();
+        // `why-slow` shows a stage that it does not know by its name.
+        if let Some(limit) = &self.limit
+            && let Some(ns) = stages.remove(Part::Limit.name())
+        {
+            stages.insert(limit.clone(), ns);
+        }
         if let (Some(client), Some(network_ns)) = (&self.client, self.network_ns()) {
             let told = [
                 ("client_queue", client.queue_ns),

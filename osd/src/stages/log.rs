@@ -31,6 +31,7 @@ pub(super) struct Record {
     pub osd_ns: u64,
     pub spent_ns: [u64; Part::ALL.len()],
     pub members: Vec<MemberTimes>,
+    pub limit: Option<String>,
     /// Known once the client sent something else.
     pub client: Option<ClientTimes>,
 }
@@ -67,6 +68,7 @@ impl StageLog {
             osd_ns,
             spent_ns: stopwatch.spent_ns,
             members: stopwatch.members,
+            limit: stopwatch.limit,
             client: None,
         });
         osd_ns

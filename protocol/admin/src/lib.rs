@@ -30,6 +30,8 @@ pub mod guard;
 pub mod history;
 pub mod host;
 pub mod job;
+#[doc(hidden)]
+pub mod keys;
 pub mod mon;
 pub mod mute;
 pub mod osd;
@@ -38,6 +40,7 @@ pub mod osd_perf;
 pub mod pg;
 pub mod plan;
 pub mod pool;
+pub mod qos;
 pub mod redact;
 pub mod s3;
 pub mod schedule;

@@ -4,8 +4,8 @@
 use crate::arguments::{Arguments, shown};
 use crate::{
     Answer, Misread, audit, auth, balancer, config, crash, crush, erasure, explain, fence, follow,
-    fs, fs_control, fs_tree, growth, host, job, mon, mute, osd, osd_perf, pg, plan, pool, s3,
-    schedule, sites, stale, status, subvolume, upgrade,
+    fs, fs_control, fs_tree, growth, host, job, keys, mon, mute, osd, osd_perf, pg, plan, pool,
+    qos, s3, schedule, sites, stale, status, subvolume, upgrade,
 };
 use nacre_maps::Access;
 use nacre_types::wording::Phrase;
@@ -276,6 +276,14 @@ commands! {
         "job report"                       ALL   MUM JobReport(job::Report) -> ();
         "remote set"                       ALL   LOG RemoteSet(job::Remote) -> ();
         "remote rm"                        ALL   LOG RemoteRm(job::RmRemote) -> ();
+        "qos set"                          WRITE LOG QosSet(qos::Set) -> ();
+        "ca rotate"                        ALL   LOG RotateCa(keys::RotateCa) -> ();
+        "ca finish"                        ALL   LOG FinishCa(keys::FinishCa) -> ();
+        "auth rotate"                      ALL   LOG RotateCredential(keys::RotateCredential) -> ();
+        "disk-key create"                  ALL   LOG CreateDiskKey(keys::CreateDiskKey) -> ();
+        "disk-key confirm"                 ALL   MUM ConfirmDiskKeys(keys::ConfirmDiskKeys) -> ();
+        "disk-key bind"                    ALL   LOG BindDisk(keys::BindDisk) -> auth::Issued;
+        "disk-key rotate"                  ALL   LOG RotateDiskKeys(keys::RotateDiskKeys) -> ();
     }
     /// The questions that were added after 0.2.0.
     #[non_exhaustive]
@@ -283,6 +291,10 @@ commands! {
         "job ls"                           WRITE MUM JobLs(job::Ls) -> Vec<job::Job>;
         "remote ls"                        WRITE MUM RemoteLs(job::LsRemotes) -> Vec<job::Remote>;
         "remote get"                       ALL   MUM RemoteGet(job::GetRemote) -> job::Remote;
+        "qos ls"                           READ  MUM QosLs(qos::Ls) -> Vec<qos::Limit>;
+        "key status"                       READ  MUM KeyStatus(keys::Status) -> keys::Keys;
+        "disk-key get"                     ALL   MUM GetDiskKeys(keys::GetDiskKeys) -> keys::DiskKeys;
+        "s3 root-keys"                     ALL   MUM GetRootKeys(keys::GetRootKeys) -> keys::RootKeys;
     }
 }
 
@@ -356,7 +368,7 @@ fn describe(change: &impl Serialize) -> String {
     let arguments = serde_json::to_value(change).unwrap_or_default();
     let mut text = String::new();
     for (name, value) in arguments.as_object().into_iter().flatten() {
-        let is_told = !matches!(name.as_str(), "csr" | "proof" | "secret");
+        let is_told = !matches!(name.as_str(), "cert" | "csr" | "proof" | "secret");
         if is_told && !matches!(value, Value::Null | Value::Bool(false)) {
             let value: String = value.to_string().chars().take(200).collect();
             text.push_str(&format!(" {name}={value}"));

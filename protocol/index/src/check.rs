@@ -185,6 +185,7 @@ impl Checked for LogAsk {
                 key(&ask.entry.key)?;
                 most("bytes of a copy's name", ask.copy.len(), 2 * KEY_BYTES_MAX)
             }
+            LogAsk::AmendIfExtra(ask) => key(&ask.amend.key).and_then(|()| ask.amend.check()),
             LogAsk::AmendReplica(ask) => key(&ask.amend.key).and_then(|()| ask.amend.check()),
         }
     }

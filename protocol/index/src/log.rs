@@ -74,6 +74,16 @@ pub(crate) fn run(table: &mut Table<'_>, ask: &LogAsk) -> Result<Bytes> {
         LogAsk::SwitchLog(ask) => encoded(switch(table, ask)?),
         LogAsk::Enqueue(ask) => encoded(enqueue(table, ask)?),
         LogAsk::Acknowledge(ask) => encoded(acknowledge(table, ask)?),
+        LogAsk::AmendIfExtra(ask) => {
+            table.header.admit(&ask.amend.key)?;
+            if table
+                .version(&ask.amend.key, ask.amend.version)?
+                .is_some_and(|it| it.object.extra != ask.extra)
+            {
+                return Err(Reason::ConditionFailed.into());
+            }
+            encoded(crate::amend::amend(table, &ask.amend, false)?)
+        }
         LogAsk::AmendReplica(ask) => encoded(crate::amend::amend(table, &ask.amend, false)?),
     })
 }

@@ -40,7 +40,24 @@ struct MonMapBytes {
     last_raft_id: u64,
 }
 
+/// Follows an encoded monmap. Its tag is unknown to the monmap, so decoders of that skip it.
+#[derive(Clone, PartialEq, Message)]
+struct Trailer {
+    #[prost(string, tag = "100")]
+    ca_pem: String,
+}
+
 impl MonMap {
+    /// Like [`MonMap::encode`], with the certificates of the CAs to trust, unless they are empty.
+    pub fn encode_with_cas(&self, ca_pem: &str) -> Bytes {
+        [&self.encode()[..], &Trailer { ca_pem: ca_pem.into() }.encode_to_vec()].concat().into()
+    }
+
+    /// The certificates that [`MonMap::encode_with_cas`] has added.
+    pub fn cas_in(bytes: &[u8]) -> Option<String> {
+        Some(Trailer::decode(bytes).ok()?.ca_pem).filter(|pem| !pem.is_empty())
+    }
+
     /// The first map of a cluster: epoch 1, Raft numbers in the order of the names.
     pub fn initial(fsid: &str, mons: &BTreeMap<String, String>) -> MonMap {
         let info = |(at, (name, address)): (usize, (&String, &String))| {

@@ -38,6 +38,7 @@ pub fn refused_status(error: &anyhow::Error) -> Option<u8> {
 /// Mounts a whole disk that this host already has. Returns false if `dir` is available already.
 /// Without `asks_monitors`, only the disk itself is checked.
 pub fn mount(dir: &Path, asks_monitors: bool) -> anyhow::Result<bool> {
+    nacre_keys::unlock::unlock(dir)?;
     let Some(disk) = UnmountedOsd::find(dir)? else { return Ok(false) };
     let preview = disk.preview();
     let files = preview.as_ref().map(Preview::path);

@@ -1,7 +1,7 @@
 //! Starting an OSD: directory, store, messenger, machine, reactor.
 
 use super::boot::{self, WatchBoot};
-use super::recovery_files::{COPY_FILE, KeepCopy};
+use super::recovery_files::{COPY_FILE, KeepCopy, MONITORS_DIR_VARIABLE};
 use super::wrappers::{WatchHost, space};
 use super::{Lineage, RENUMBER_HINT, Settings, admission};
 use crate::osd_metrics::{ServeMetrics, disk_occupation};
@@ -34,6 +34,7 @@ const CHECKPOINT_BYTES_MIN: u64 = 1 << 20;
 
 pub fn run(dir: &Path) -> anyhow::Result<()> {
     let more_time = MoreTime::to("looking for its disk");
+    nacre_keys::unlock::unlock_when_possible(dir)?;
     let is_admitted = admission::mount(dir, true)?;
     drop(more_time);
     let identity = osd_identity(dir)?;
@@ -51,6 +52,8 @@ pub fn run(dir: &Path) -> anyhow::Result<()> {
     if !is_admitted && identity.device.is_some() {
         admission::check_available(dir, &identity, &credentials)?;
     }
+    let is_in_pod = std::env::var_os(MONITORS_DIR_VARIABLE).is_some();
+    nacre_keys::unlock::follow_keys(dir, &credentials, is_in_pod)?;
     let instance = random_u64();
     let lineage = identity.is_whole_disk().then(|| Lineage::load(dir)).transpose()?;
     let instances = lineage.as_ref().map(|lineage| [lineage.instances(), vec![instance]].concat());
@@ -145,7 +148,12 @@ async fn serve(
     let (credentials, scratch_bytes) = (messenger.credentials(), flushes.scratch_meter());
     let machine =
         WatchHost::new(machine, WatchBoot::set_host_state, &dir, credentials, scratch_bytes)?;
-    let machine = KeepCopy::new(machine, |boot, packet| boot.osd.with_report(packet), &dir)?;
+    let machine = KeepCopy::new(
+        machine,
+        |boot, packet| boot.osd.with_report(packet),
+        |boot| boot.osd.map().level(),
+        &dir,
+    )?;
     let machine = ServeMetrics::new(
         machine,
         |kept, now, sender| {

@@ -1,8 +1,8 @@
 //! The files for the loss of all monitors: every OSD keeps an encrypted copy of their state, and
 //! every monitor the key to it.
 //!
-//! An OSD beside a monitor also keeps the key, so that it outlives that host's system disk. It
-//! reads the key from the monitor's directory: a host name would be only a claim.
+//! Below level 3, an OSD beside a monitor also keeps the key, as the releases of that level expect.
+//! It reads the key from the monitor's directory: a host name would be only a claim.
 
 use super::wrappers::WatchHost;
 use bytes::Bytes;
@@ -12,7 +12,9 @@ use nacre_mon::{RecoveryKey, StateCopy};
 use nacre_net::host::host_name;
 use nacre_osd::{OsdEffect, OsdEvent};
 use nacre_runtime::driver::{replace_binary_file, replace_file};
-use nacre_types::{ClientId, EntityName, Epoch, Instant, Machine, Outbox, RequestId};
+use nacre_types::{
+    ClientId, EntityName, Epoch, Feature, Instant, Level, Machine, Outbox, RequestId,
+};
 use nacre_wire::messages::Command;
 use nacre_wire::{Address, ErrorCode, Message, Packet};
 use std::fs;
@@ -22,7 +24,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
 pub const COPY_FILE: &str = "recovery";
-pub const KEY_FILE: &str = "recovery.key";
+pub use nacre_keys::seal::KEY_FILE;
 /// Names the parent of this host's monitor directories, for an OSD in a pod. Default: the OSD's own.
 pub const MONITORS_DIR_VARIABLE: &str = "NACRE_MONITORS_DIR";
 /// Until the next request if there is no answer, or a refusal, as from monitors of 0.1.0.
@@ -50,8 +52,11 @@ pub fn save_key(dir: &Path, key: &RecoveryKey) -> io::Result<()> {
 
 /// Takes the key from a monitor beside the OSD. Drops it once the disk is in another host, or the
 /// monitors have gone on for a while without one here. `shared_at` is when there last was one.
-fn update_key(dir: &Path, shared_at: &mut std::time::Instant) -> io::Result<()> {
+fn update_key(dir: &Path, level: Level, shared_at: &mut std::time::Instant) -> io::Result<()> {
     let own = fs::read_to_string(dir.join(KEY_FILE)).ok();
+    if level.has(Feature::Encryption) {
+        return own.map_or(Ok(()), |_| erase_key(dir));
+    }
     let own_key = own.as_deref().and_then(RecoveryKey::find);
     let parent = std::env::var_os(MONITORS_DIR_VARIABLE).map_or_else(|| dir.join(".."), Into::into);
     let beside = fs::read_dir(parent).into_iter().flatten().flatten();
@@ -59,7 +64,8 @@ fn update_key(dir: &Path, shared_at: &mut std::time::Instant) -> io::Result<()> 
     let texts = monitors.filter_map(|entry| fs::read_to_string(entry.path().join(KEY_FILE)).ok());
     for key in texts.filter_map(|text| RecoveryKey::find(&text)) {
         if own_key.as_ref() == Some(&key)
-            || StateCopy::open(&fs::read(dir.join(COPY_FILE))?, &key).is_ok()
+            || StateCopy::open(&fs::read(dir.join(COPY_FILE))?, &key)
+                .is_ok_and(|copy| !copy.level().has(Feature::Encryption))
         {
             *shared_at = std::time::Instant::now();
             return save_key(dir, &key);
@@ -69,17 +75,8 @@ fn update_key(dir: &Path, shared_at: &mut std::time::Instant) -> io::Result<()> 
     own.filter(is_due).map_or(Ok(()), |_| erase_key(dir))
 }
 
-/// Overwrites the key before it removes the file, whose blocks would otherwise keep it.
 pub fn erase_key(dir: &Path) -> io::Result<()> {
-    let path = dir.join(KEY_FILE);
-    let overwrite = || {
-        let mut file = fs::File::options().write(true).open(&path)?;
-        let zeroes = vec![0; file.metadata()?.len() as usize];
-        io::Write::write_all(&mut file, &zeroes)?;
-        file.sync_all()
-    };
-    let overwritten = overwrite();
-    fs::remove_file(&path).and(overwritten)
+    nacre_keys::shred(&dir.join(KEY_FILE))
 }
 
 /// Stores a copy, unless it is empty because the stored one is current. Returns the tag of what is on
@@ -98,6 +95,7 @@ pub struct KeepCopy<M> {
     pub host: WatchHost<M>,
     /// Lets a monitor refuse the request if its state is older than the copy.
     with_report: fn(&M, Packet) -> Packet,
+    level: fn(&M) -> Level,
     request: RequestId,
     next_request: Instant,
     /// The tag of the copy that is on disk.
@@ -105,7 +103,7 @@ pub struct KeepCopy<M> {
     /// Requests in a row that got no reply, although a monitor sent other messages meanwhile.
     unanswered: u32,
     is_monitor_heard: bool,
-    answers: SyncSender<(String, Bytes)>,
+    answers: SyncSender<(String, Bytes, Level)>,
     written: Receiver<io::Result<String>>,
 }
 
@@ -114,17 +112,18 @@ impl<M> KeepCopy<M> {
     pub fn new(
         host: WatchHost<M>,
         with_report: fn(&M, Packet) -> Packet,
+        level: fn(&M) -> Level,
         dir: &Path,
     ) -> io::Result<KeepCopy<M>> {
         let dir = dir.to_path_buf();
-        let (answers, inbox) = sync_channel::<(String, Bytes)>(1);
+        let (answers, inbox) = sync_channel::<(String, Bytes, Level)>(1);
         let (done, written) = std::sync::mpsc::channel();
         std::thread::Builder::new().name("recovery-copy".into()).spawn(move || {
             let mut shared_at = std::time::Instant::now();
-            for (tag, copy) in inbox {
+            for (tag, copy, level) in inbox {
                 let saved = save_copy(&dir, tag, &copy).and_then(|tag| {
                     if !tag.is_empty() {
-                        update_key(&dir, &mut shared_at)?;
+                        update_key(&dir, level, &mut shared_at)?;
                     }
                     Ok(tag)
                 });
@@ -135,6 +134,7 @@ impl<M> KeepCopy<M> {
         Ok(KeepCopy {
             host,
             with_report,
+            level,
             request,
             next_request: Instant::ZERO,
             tag: String::new(),
@@ -182,7 +182,11 @@ impl<M> KeepCopy<M> {
                 };
                 self.next_request = now + Duration::from_millis(answer.next_ms);
                 // If the thread is busy, the next request gets the copy again.
-                let _ = self.answers.try_send((answer.tag, reply.output.clone()));
+                let _ = self.answers.try_send((
+                    answer.tag,
+                    reply.output.clone(),
+                    (self.level)(&self.host.machine),
+                ));
                 return;
             }
             Message::CommandReply(reply) => (reply.code, &reply.message),

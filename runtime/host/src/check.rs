@@ -105,6 +105,15 @@ pub fn run(context: &Context, args: &MachineArgs) -> ExitCode {
         Ok(()) => report.good("whole disks", "loop devices and mkfs.ext4 are available"),
         Err(error) => report.doubtful("whole disks", nacre_console::sentence(&error), fix),
     }
+    if args.encrypt == Some(true) {
+        let finding =
+            crate::encryption::check(&args.disks, args.index()).map(|()| "dm-crypt works".into());
+        report.require(
+            "encryption",
+            finding,
+            "install cryptsetup-bin, and load the module dm_crypt",
+        );
+    }
     for disk in &args.disks {
         match SharedDisk::of(&disk.device) {
             Ok(Some(shared)) => check_shared_disk(&mut report, &folder, &shared, args),
@@ -147,6 +156,13 @@ fn check_disk(report: &mut Report, folder: &Folder, disk: &Disk, index: IndexPla
     let check = format!("disk {}", disk.device.display());
     if let Ok(Some(own)) = disk.user_in(folder) {
         return report.good(&check, format!("used by osd.{} of this host", own.osd));
+    }
+    if let Some(found) =
+        nacre_keys::disk::Encrypted::at(&disk.device).filter(|_| disk.holds.is_none())
+    {
+        let finding =
+            format!("holds the encrypted osd.{} of cluster {}", found.label.osd, found.label.fsid);
+        return report.doubtful(&check, finding, "`nacre join` takes it over if it is a member");
     }
     if let Some(label) = Label::of_ready(&disk.device).filter(|_| !disk.is_to_be_wiped()) {
         let finding = format!("holds osd.{} of cluster {}", label.osd, label.fsid);

@@ -1,16 +1,24 @@
 //! `nacre device convert`: turns an OSD with its index on the system disk into a whole disk.
+//! `nacre device encrypt` does the same to any OSD, and encrypts the new one.
 //!
 //! The OSD is drained, removed and created again with the same number. Its disk is overwritten only
 //! after the monitors have removed it, and they are asked to only while other OSDs have all its
 //! data. `D/converting` records the conversion, so that the same command continues after any
 //! interruption.
 
-use super::disks::{allows_whole_disks, is_known};
+mod encrypt;
+
+pub use encrypt::{EncryptArgs, encrypt};
+
+use super::disks::{add_mount_point, allows_whole_disks, is_known};
 use super::machine::{Disk, IndexPlace, check_whole_disk_support, fresh, lock_folder};
-use super::{FolderArgs, services};
+use super::shared_disk::SharedDisk;
+use super::turn::Turn;
+use super::{FolderArgs, encryption, services};
 use crate::osd_local::{FormatSpec, format_whole_disk};
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
+use nacre_admin::keys::disk_id;
 use nacre_admin::osd;
 use nacre_admin::pg::Pg;
 use nacre_admin::text::human_bytes;
@@ -18,11 +26,12 @@ use nacre_client::Cluster;
 use nacre_console::Context;
 use nacre_console::output::{self, progress};
 use nacre_daemon::Settings;
+use nacre_keys::disk::Encrypted;
 use nacre_maps::{Incremental, WEIGHT_OUT};
 use nacre_procedures::pg;
 use nacre_process::background::{DaemonName, Folder};
-use nacre_runtime::disk::{FileDisk, Label};
-use nacre_runtime::driver::{create_mount_point, replace_file};
+use nacre_runtime::disk::{EncryptedLabel, Label};
+use nacre_runtime::driver::{osd_identity, replace_file};
 use nacre_runtime::private::shell_word;
 use nacre_types::{OsdId, parse_size};
 use serde::{Deserialize, Serialize};
@@ -53,13 +62,30 @@ pub struct ConvertArgs {
     folder: FolderArgs,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Conversion {
     osd: u32,
     device: PathBuf,
     old_uuid: String,
     new_uuid: String,
     settings: Settings,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    encrypts: bool,
+    /// The size of the old OSD's index, if that was on its disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    index_bytes: Option<u64>,
+}
+
+impl Conversion {
+    /// Whether a device has the old or the new OSD. `None` if it has no OSD.
+    fn is_on(&self, device: &Path) -> Option<bool> {
+        if let Some(label) = EncryptedLabel::of(device) {
+            return Some(label.disk == disk_id(&self.new_uuid));
+        }
+        let store = || Disk { device: device.into(), holds: None }.store().map(|it| it.osd_uuid);
+        let uuid = Label::of(device).ok().flatten().map(|label| label.uuid).or_else(store)?;
+        Some(uuid == self.old_uuid || uuid == self.new_uuid)
+    }
 }
 
 pub fn run(context: &Context, args: &ConvertArgs) -> anyhow::Result<()> {
@@ -67,28 +93,59 @@ pub fn run(context: &Context, args: &ConvertArgs) -> anyhow::Result<()> {
     let (disk, state) =
         (Disk { device: args.device.clone(), holds: None }, folder.0.join(STATE_FILE));
     ensure!(
-        super::shared_disk::SharedDisk::of(&disk.device)?.is_none(),
+        SharedDisk::of(&disk.device)?.is_none(),
         "the OSDs of {} keep their index on that disk already",
         disk.device.display()
     );
-    let store = nacre_store::inspect(&mut FileDisk::look(&disk.device)?).ok();
-    let uuid = Label::of(&disk.device)?.map(|label| label.uuid).or(store.map(|one| one.osd_uuid));
+    Label::of(&disk.device)?;
     check_whole_disk_support()?;
     let index_bytes = IndexPlace::Disk(args.index_size).bytes_on(&disk)?;
     let index_bytes =
         index_bytes.with_context(|| format!("{} is not a block device", disk.device.display()))?;
-    let begun = load(&state)?;
-    let is_resumed = begun.is_some();
-    let conversion = match begun {
+    let conversion = match load(&state)? {
         Some(begun) => begun,
-        None => prepare(context, &folder, &disk)?,
+        None => {
+            let is_whole =
+                Label::of_ready(&disk.device).is_some() || Encrypted::at(&disk.device).is_some();
+            ensure!(!is_whole, "{} is a whole disk already", disk.device.display());
+            prepare(context, &folder, &disk)?
+        }
     };
+    let label = carry_out(
+        context,
+        &folder,
+        &disk,
+        &conversion,
+        (index_bytes, args.reduce_redundancy),
+        None,
+    )?;
+    let json = json!({"osd": label.osd, "device": disk.device, "index_bytes": label.index_bytes});
+    output::print(context.format, &json, |_| {
+        format!(
+            "osd.{} is a whole disk now, with {} for its index. Its data is being copied back: \
+             see `nacre status`.",
+            label.osd,
+            human_bytes(label.index_bytes)
+        )
+    });
+    Ok(())
+}
+
+/// Begins or continues a conversion, and starts the new OSD.
+fn carry_out(
+    context: &Context,
+    folder: &Folder,
+    disk: &Disk,
+    conversion: &Conversion,
+    (index_bytes, in_place): (u64, bool),
+    turn: Option<&mut Turn<'_>>,
+) -> anyhow::Result<Label> {
+    let state = folder.0.join(STATE_FILE);
     let (id, daemon) = (OsdId(conversion.osd), DaemonName::Osd(conversion.osd));
     let osds = context.ask(&osd::Dump::default())?.osds;
     let is_member = osds.iter().any(|osd| osd.uuid == conversion.old_uuid);
     // Between the wipe and the new label, the disk is empty.
-    let is_own =
-        uuid.map_or(!is_member, |uuid| uuid == conversion.old_uuid || uuid == conversion.new_uuid);
+    let is_own = conversion.is_on(&disk.device).unwrap_or(!is_member);
     ensure!(
         is_own,
         "the conversion of {id} is not finished: run `nacre device convert` with its disk, which was \
@@ -97,35 +154,33 @@ pub fn run(context: &Context, args: &ConvertArgs) -> anyhow::Result<()> {
         state.display()
     );
     if is_member {
-        check_copies(context, id, args.reduce_redundancy)?;
-        if !is_resumed {
-            replace_file(&state, &serde_json::to_string(&conversion)?)?;
+        check_copies(context, id, in_place)?;
+        replace_file(&state, &serde_json::to_string(conversion)?)?;
+        remove(context, folder, id, in_place, turn)?;
+    }
+    if is_known(folder, id.0, &conversion.old_uuid) {
+        services::disable(folder, &daemon)?;
+        match osd_identity(&folder.dir(&daemon))?.is_whole_disk() {
+            true => encryption::release(&folder.dir(&daemon))?,
+            false => std::fs::rename(folder.dir(&daemon), fresh(folder, "new")?)?,
         }
-        remove(context, &folder, id, args.reduce_redundancy)?;
     }
-    if is_known(&folder, id.0, &conversion.old_uuid) {
-        services::disable(&folder, &daemon)?;
-        std::fs::rename(folder.dir(&daemon), fresh(&folder, "new")?)?;
+    // An index that was on the system disk has names, small objects and the old OSD's key.
+    if conversion.encrypts
+        && osd_identity(&folder.0.join("new")).is_ok_and(|old| old.uuid == conversion.old_uuid)
+    {
+        nacre_keys::shred(&folder.0.join("new"))?;
     }
-    let label = match Label::of_ready(&disk.device) {
+    let inner = encryption::unlock_member(context, disk, &osds)?.unwrap_or_else(|| disk.clone());
+    let label = match Label::of_ready(&inner.device).filter(|it| it.uuid == conversion.new_uuid) {
         Some(label) => label,
-        None => format(context, &folder, &disk, &conversion, index_bytes)?,
+        None => format(context, folder, disk, conversion, index_bytes)?,
     };
     let daemon = DaemonName::Osd(label.osd);
-    if !is_known(&folder, label.osd, &label.uuid) {
-        create_mount_point(&folder.dir(&daemon), &disk.device, &label)?;
-    }
-    services::start(&folder, std::slice::from_ref(&daemon))?;
+    add_mount_point(&folder.dir(&daemon), &disk.device, &label)?;
+    services::start(folder, std::slice::from_ref(&daemon))?;
     std::fs::remove_file(&state).with_context(|| format!("cannot remove {}", state.display()))?;
-    let json = json!({"osd": label.osd, "device": disk.device, "index_bytes": label.index_bytes});
-    output::print(context.format, &json, |_| {
-        format!(
-            "{daemon} is a whole disk now, with {} for its index. Its data is being copied back: \
-             see `nacre status`.",
-            human_bytes(label.index_bytes)
-        )
-    });
-    Ok(())
+    Ok(label)
 }
 
 fn load(path: &Path) -> anyhow::Result<Option<Conversion>> {
@@ -142,7 +197,6 @@ fn load(path: &Path) -> anyhow::Result<Option<Conversion>> {
 /// Checks that the disk can be converted, and collects what the new OSD inherits.
 fn prepare(context: &Context, folder: &Folder, disk: &Disk) -> anyhow::Result<Conversion> {
     let device = disk.device.display();
-    ensure!(Label::of_ready(&disk.device).is_none(), "{device} is a whole disk already");
     let own = disk.user_in(folder)?;
     let own = own.with_context(|| format!("no OSD of {} uses {device}", folder.0.display()))?;
     let (id, fsid) = (OsdId(own.osd), context.credentials()?.fsid);
@@ -166,13 +220,16 @@ fn prepare(context: &Context, folder: &Folder, disk: &Disk) -> anyhow::Result<Co
     if let Some(osd::Item::Osd { device_class: class @ Some(_), .. }) = node.map(|node| node.item) {
         settings.device_class = class;
     }
-    let new_uuid = uuid::Uuid::new_v4().to_string();
+    let new_uuid = SharedDisk::of(&disk.device)?
+        .map_or_else(|| uuid::Uuid::new_v4().to_string(), |it| it.new_uuid());
     Ok(Conversion {
         osd: own.osd,
         device: disk.device.clone(),
         old_uuid: own.uuid,
         new_uuid,
         settings,
+        encrypts: false,
+        index_bytes: Label::of_ready(&disk.device).map(|label| label.index_bytes),
     })
 }
 
@@ -216,7 +273,13 @@ fn check_copies(context: &Context, id: OsdId, reduce_redundancy: bool) -> anyhow
 }
 
 /// Waits until the cluster can do without the OSD, stops it and removes it.
-fn remove(context: &Context, folder: &Folder, id: OsdId, in_place: bool) -> anyhow::Result<()> {
+fn remove(
+    context: &Context,
+    folder: &Folder,
+    id: OsdId,
+    in_place: bool,
+    mut turn: Option<&mut Turn<'_>>,
+) -> anyhow::Result<()> {
     let daemon = [DaemonName::Osd(id.0)];
     if !in_place {
         context.ask(&osd::Out { ids: vec![id.into()] })?;
@@ -229,6 +292,7 @@ fn remove(context: &Context, folder: &Folder, id: OsdId, in_place: bool) -> anyh
         if !services::is_running(folder, &daemon[0]) {
             services::start(folder, &daemon)?;
         }
+        turn.iter_mut().try_for_each(|turn| turn.renew())?;
         let pgs = pg::list(context, None)?;
         let holds = |pg: &&Pg| pg.acting.contains(&id.0);
         let is_ready = |pg: &&Pg| pg.is("clean") && is_sound(pg) && (in_place || !holds(pg));
@@ -299,6 +363,7 @@ fn format(
     conversion: &Conversion,
     index_bytes: u64,
 ) -> anyhow::Result<Label> {
+    Encrypted::lock_at(&disk.device)?;
     let spec = FormatSpec {
         device: Some(disk.device.clone()),
         wipe: Some(format!("nacre:osd.{}", conversion.osd)),
@@ -309,5 +374,12 @@ fn format(
     let is_free = !context.ask(&osd::Ls {})?.0.contains(&conversion.osd);
     let id = is_free.then(|| OsdId(conversion.osd).into());
     let registration = osd::New { uuid: conversion.new_uuid.clone(), id };
-    format_whole_disk(context, &fresh(folder, "new")?, &spec, index_bytes, &registration)
+    format_whole_disk(
+        context,
+        &fresh(folder, "new")?,
+        &spec,
+        index_bytes,
+        &registration,
+        conversion.encrypts,
+    )
 }

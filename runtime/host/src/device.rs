@@ -1,4 +1,4 @@
-//! `nacre device`: the disks of this machine. Only `convert` asks the cluster.
+//! `nacre device`: the disks of this machine. Only `convert` and `encrypt` ask the cluster.
 
 use crate::shared_disk::{SharedDisk, forget_partitions};
 use crate::{convert, mounts};
@@ -6,7 +6,8 @@ use anyhow::Context as _;
 use clap::Subcommand;
 use nacre_admin::text::{Table, cell, human_bytes};
 use nacre_console::{Context, examples, output};
-use nacre_runtime::disk::{BlockDevice, Contents, FileDisk, Label, OpenDiskError};
+use nacre_keys::disk::{Encrypted, plaintext_of};
+use nacre_runtime::disk::{BlockDevice, Contents, EncryptedLabel, FileDisk, Label, OpenDiskError};
 use nacre_runtime::driver::{mount_points_of, unmount_osd};
 use nacre_runtime::private::shell_word;
 use serde_json::{Value, json};
@@ -53,6 +54,11 @@ pub enum DeviceCommand {
     /// Waits until other OSDs have all its data. After an interruption, repeat the command.
     #[command(after_help = examples!("nacre device convert /dev/nvme1n1"))]
     Convert(convert::ConvertArgs),
+    /// Encrypt this host's OSDs one at a time, by draining, erasing and creating each again.
+    ///
+    /// Hosts that run it at the same time take turns. After an interruption, repeat the command.
+    #[command(after_help = examples!("nacre device encrypt"))]
+    Encrypt(convert::EncryptArgs),
 }
 
 impl DeviceCommand {
@@ -76,12 +82,18 @@ impl DeviceCommand {
             DeviceCommand::Eject(args) => mounts::eject(context, &args),
             DeviceCommand::Mount(args) => mounts::mount(context, &args),
             DeviceCommand::Convert(args) => convert::run(context, &args),
+            DeviceCommand::Encrypt(args) => convert::encrypt(context, &args),
         }
     }
 }
 
 fn repair(context: &Context, device: &Path) -> anyhow::Result<()> {
-    let osd = FileDisk::open(device)?.repair()?;
+    let is_restored = EncryptedLabel::restore(device)
+        .with_context(|| format!("cannot open {}", device.display()))?;
+    let osd = match EncryptedLabel::of(device).filter(|_| is_restored) {
+        Some(label) => label.osd,
+        None => FileDisk::open(&plaintext_of(device))?.repair()?,
+    };
     output::print(context.format, &json!({"path": device, "osd": osd}), |_| {
         format!(
             "{} is the disk of osd.{osd} again. Check it with `nacre osd fsck` before you start it",
@@ -106,7 +118,8 @@ fn describe(disk: &BlockDevice) -> Value {
         (None, Ok(contents)) => format!("holds {}", contents.name()),
         (None, Err(error)) => error.to_string(),
     };
-    let (label, mounted_at) = (Label::of_ready(&path), mount_points_of(&path).into_iter().next());
+    let inner = plaintext_of(&path);
+    let (label, mounted_at) = (Label::of_ready(&inner), mount_points_of(&inner).into_iter().next());
     let state = match (&label, &mounted_at) {
         (Some(label), Some(dir)) => {
             format!("{state}, whole disk of osd.{} at {}", label.osd, dir.display())
@@ -139,6 +152,7 @@ fn describe(disk: &BlockDevice) -> Value {
         "holds": found.map(|content| content.about.as_str()).collect::<Vec<_>>(),
         "state": state,
         "whole_disk": whole_disk,
+        "encrypted": Encrypted::at(&path).is_some(),
         "shared_by": shared_by.collect::<Vec<_>>(),
     })
 }
@@ -164,7 +178,7 @@ pub fn erase_index(device: &Path, label: &Label) -> std::io::Result<()> {
 }
 
 fn explain_refusal(device: &Path, contents: &Contents, error: OpenDiskError) -> anyhow::Error {
-    let warning = match contents.name().contains("nacre:") {
+    let warning = match ["nacre:", "nacre-osd."].iter().any(|own| contents.name().contains(own)) {
         true => {
             " If `nacre osd tree` still lists that OSD, the disk may have the last copy of data."
         }
@@ -181,8 +195,19 @@ fn explain_refusal(device: &Path, contents: &Contents, error: OpenDiskError) -> 
     }
 }
 
+/// Fails while the OSD of an encrypted device runs.
+fn lock(device: &Path) -> anyhow::Result<()> {
+    mount_points_of(&plaintext_of(device)).iter().try_for_each(|dir| unmount_osd(dir))?;
+    Encrypted::lock_at(device)
+}
+
 /// Returns what the device held.
 fn wipe_device(device: &Path, what: Option<&str>) -> anyhow::Result<Contents> {
+    if EncryptedLabel::of(device).is_some() {
+        let contents = Contents::of(device)?;
+        contents.check(what).map_err(|error| explain_refusal(device, &contents, error))?;
+        lock(device)?;
+    }
     let mut disk = FileDisk::open(device)?;
     let contents = Contents::of(device)?;
     let label = Label::of_ready(device);
@@ -204,6 +229,12 @@ fn wipe_device(device: &Path, what: Option<&str>) -> anyhow::Result<Contents> {
 /// The table goes last, so that an interrupted command can be repeated.
 fn wipe_shared(shared: &SharedDisk, what: Option<&str>) -> anyhow::Result<Contents> {
     let (path, partitions) = (shared.device.path(), shared.attach()?);
+    if Contents::of(&path)?.check(what).is_ok() {
+        partitions
+            .iter()
+            .filter(|it| EncryptedLabel::of(it).is_some())
+            .try_for_each(|it| lock(it))?;
+    }
     if let Some(holder) = shared.device.user() {
         return Err(OpenDiskError::InUse { path, holder }.into());
     }

@@ -2,20 +2,21 @@
 
 use super::machine::{Disk, IndexPlace, Machine, check_whole_disk_support, fresh};
 use super::shared_disk::SharedDisk;
-use super::{OSD_PORT, services, sharing};
+use super::{OSD_PORT, encryption, services, sharing};
 use crate::osd_local::{FormatSpec, format_osd, format_whole_disk};
 use crate::osd_replacement;
 use anyhow::{Context as _, bail, ensure};
+use nacre_admin::keys::disk_id;
 use nacre_admin::status::Versions;
 use nacre_admin::text::human_bytes;
 use nacre_admin::{mon, osd};
 use nacre_console::Context;
 use nacre_daemon::{Lineage, Settings, admission, mark_moved};
+use nacre_keys::disk::{Encrypted, plaintext_of};
 use nacre_process::background::{DaemonName, Folder, daemons};
-use nacre_runtime::disk::{BlockDevice, Contents, FileDisk, Label};
+use nacre_runtime::disk::{BlockDevice, Contents, EncryptedLabel, FileDisk, Label};
 use nacre_runtime::driver::{
-    UnmountedOsd, create_mount_point, find_whole_disk, mount_points_of, osd_identity,
-    remove_mount_point, unmount_osd,
+    UnmountedOsd, create_mount_point, find_whole_disk, mount_points_of, osd_identity, unmount_osd,
 };
 use nacre_runtime::private::shell_word;
 use nacre_runtime::reserve::release_if_full;
@@ -34,6 +35,7 @@ pub struct Plan {
     format: Vec<Disk>,
     take_over: Vec<(Disk, Label)>,
     allows_whole_disks: bool,
+    encrypts: bool,
 }
 
 pub fn allows_whole_disks(context: &Context) -> anyhow::Result<bool> {
@@ -57,8 +59,19 @@ impl Plan {
              their index in their directory"
         );
         machine.place.check(context, &machine.name)?;
-        let mut plan = Plan { format: Vec::new(), take_over: Vec::new(), allows_whole_disks };
+        let encrypts = encryption::is_wanted(context, machine.encrypt)?;
+        let mut plan =
+            Plan { format: Vec::new(), take_over: Vec::new(), allows_whole_disks, encrypts };
         for disk in machine.disks()? {
+            ensure!(
+                machine.encrypt != Some(true)
+                    || Encrypted::at(&disk.device).is_some()
+                    || disk.store().is_none_or(|it| !is_member(&it.osd_uuid)),
+                "{} holds an OSD that is not encrypted. Nothing was changed: leave out --encrypt, and \
+                 then run `nacre device encrypt`",
+                disk.device.display()
+            );
+            let disk = encryption::unlock_member(context, &disk, &osds)?.unwrap_or(disk);
             let own = disk.user_in(&machine.folder)?.filter(|own| is_member(&own.uuid));
             let is_running = |osd| services::is_running(&machine.folder, &DaemonName::Osd(osd));
             let label = Label::of_ready(&disk.device);
@@ -112,6 +125,10 @@ impl Plan {
                     plan.format.push(disk);
                 }
             }
+        }
+        if encrypts && !plan.format.is_empty() {
+            let why = "the disks must be encrypted, unless you give --encrypt=false";
+            encryption::check(&plan.format, machine.index).context(why)?;
         }
         let mut is_shared = false;
         for disk in &plan.format {
@@ -170,13 +187,18 @@ impl Plan {
         let index_bytes = machine.index.bytes_on(disk)?;
         let (osd, index) = match index_bytes.filter(|_| self.allows_whole_disks) {
             Some(bytes) => {
-                let order = osd::New { id: replaced.map(Into::into), ..registration(disk)? };
-                let label = format_whole_disk(context, &new, &spec, bytes, &order)?;
+                let order = osd::New {
+                    id: replaced.map(Into::into),
+                    ..registration(disk, if self.encrypts { &osds } else { &[] })?
+                };
+                let label = format_whole_disk(context, &new, &spec, bytes, &order, self.encrypts)?;
                 let osd = DaemonName::Osd(label.osd);
-                create_mount_point(&machine.folder.dir(&osd), &disk.device, &label)?;
-                (osd, format!("including {} for its index", human_bytes(label.index_bytes)))
+                add_mount_point(&machine.folder.dir(&osd), &disk.device, &label)?;
+                let state = if self.encrypts { "encrypted, " } else { "" };
+                (osd, format!("{state}including {} for its index", human_bytes(label.index_bytes)))
             }
             None => {
+                ensure!(!self.encrypts, "only a whole disk can be encrypted");
                 let osd = DaemonName::Osd(format_osd(context, &new, &spec, replaced)?.0);
                 machine.keep(&new, &osd)?;
                 let place = format!("and its index in {}", machine.folder.dir(&osd).display());
@@ -202,6 +224,19 @@ impl Plan {
     }
 }
 
+/// Makes a new whole disk one of this host's, unless it is already.
+pub fn add_mount_point(dir: &Path, device: &Path, label: &Label) -> anyhow::Result<()> {
+    let plaintext = plaintext_of(device);
+    if !osd_identity(dir).is_ok_and(|own| own.uuid == label.uuid) {
+        create_mount_point(dir, &plaintext, label)?;
+    }
+    if plaintext != device {
+        admission::mount(dir, false)?;
+        nacre_keys::unlock::bind(dir)?;
+    }
+    Ok(())
+}
+
 /// The device of each OSD that `disk` is to hold.
 fn partition(disk: &Disk, count: u8) -> anyhow::Result<Vec<Disk>> {
     if count == 1 || SharedDisk::of(&disk.device)?.is_some() {
@@ -214,9 +249,13 @@ fn partition(disk: &Disk, count: u8) -> anyhow::Result<Vec<Disk>> {
 }
 
 /// A format that was interrupted continues as the same OSD.
-fn registration(disk: &Disk) -> anyhow::Result<osd::New> {
+fn registration(disk: &Disk, osds: &[osd::Osd]) -> anyhow::Result<osd::New> {
     let begun = Label::of(&disk.device).ok().flatten().filter(|label| !label.ready);
-    let begun = begun.map(|label| label.uuid);
+    let begun = begun.map(|label| label.uuid).or_else(|| {
+        let id = EncryptedLabel::of(&disk.device).filter(|label| !label.ready)?.disk;
+        let mut unused = osds.iter().filter(|osd| osd.up_from == 0);
+        unused.find(|osd| disk_id(&osd.uuid) == id).map(|osd| osd.uuid.clone())
+    });
     let uuid = match SharedDisk::of(&disk.device)? {
         Some(shared) => begun.filter(|uuid| shared.owns(uuid)).unwrap_or_else(|| shared.new_uuid()),
         None => begun.unwrap_or_else(|| uuid::Uuid::new_v4().to_string()),
@@ -304,7 +343,7 @@ fn take_over(
         create_mount_point(&dir, device, label)?;
     }
     if let Err(error) = configure(context, machine, &dir, label) {
-        if !was_known && let Err(left) = remove_mount_point(&dir) {
+        if !was_known && let Err(left) = encryption::release(&dir) {
             eprintln!("{left}");
         }
         return Err(error);
@@ -340,7 +379,8 @@ fn configure(
     relocate(dir, settings, &machine.name, SocketAddr::new(machine.address, port))?;
     let mut settings = Settings::load(dir)?;
     machine.place.apply(&machine.folder, &mut settings)?;
-    settings.save(dir)
+    settings.save(dir)?;
+    nacre_keys::unlock::bind(dir)
 }
 
 /// Gives the OSD in `dir` a host and an address.
@@ -392,7 +432,9 @@ pub fn free_port(
 /// The whole disks among this machine's hardware, with their labels.
 pub fn whole_disks() -> Vec<(PathBuf, Label)> {
     let disks = BlockDevice::all().into_iter();
-    let disks = disks.filter(|disk| disk.is_disk() && disk.holders().is_empty());
+    let disks = disks.filter(|disk| {
+        disk.is_disk() && (disk.holders().is_empty() || Encrypted::at(&disk.path()).is_some())
+    });
     let found = disks.filter_map(|disk| {
         osds_on(&disk.path()).inspect_err(|error| eprintln!("warning: {error:#}")).ok()
     });
@@ -403,6 +445,9 @@ pub fn whole_disks() -> Vec<(PathBuf, Label)> {
 pub fn osds_on(device: &Path) -> anyhow::Result<Vec<(PathBuf, Label)>> {
     match SharedDisk::of(device)? {
         Some(shared) => shared.attach().map(|_| shared.labels()),
-        None => Ok(Vec::from_iter(Label::of_ready(device).map(|label| (device.into(), label)))),
+        None => {
+            let device = plaintext_of(device);
+            Ok(Vec::from_iter(Label::of_ready(&device).map(|label| (device, label))))
+        }
     }
 }

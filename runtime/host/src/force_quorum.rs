@@ -53,9 +53,11 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
     let own = Credentials::load(&keyring)?;
     ensure!(matches!(own.entity, EntityName::Mon(_)), "{} contains no monitor", args.dir.display());
     let _lock = DirLock::take(&args.dir)?;
-    let others =
-        Context { cluster: Some(keyring), format: context.format, timeout: QUORUM_TIMEOUT };
-    match others.ask(&QuorumStatus {}).map_err(anyhow::Error::downcast::<OpError>) {
+    let opened = nacre_keys::seal::MonDir::open(&args.dir, false)?;
+    let own = opened.credentials.clone();
+    match crate::services::ask_as(own.clone(), &QuorumStatus {}, QUORUM_TIMEOUT)
+        .map_err(anyhow::Error::downcast::<OpError>)
+    {
         Ok(_) => {
             bail!("the other monitors have a quorum, so nothing was changed: use `nacre mon rm`")
         }
@@ -64,7 +66,7 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
         }
         Err(_) => {}
     }
-    let mut survivor = Survivor::open(MonStore::open(&folder)?.scan_all()?)?;
+    let mut survivor = Survivor::open(opened.store()?.scan_all()?)?;
     let removed = survivor.others();
     ensure!(
         !is_superseded(&survivor, &args.dir.join("..")),
@@ -75,7 +77,7 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
     block_on(refuse_if_disowned(&survivor, own.clone()))??;
     // An earlier run may have ended between its write and its announcement.
     if survivor.is_just_forced() && (args.yes_i_really_mean_it || args.destroy_last_copy) {
-        announce(&args.dir, own.clone())?;
+        announce(&opened.store()?, own.clone())?;
     }
     ensure!(!removed.is_empty(), "{} is the only monitor already: start it", own.entity);
     let silent_ids = ask_osds(&mut survivor, &own)?;
@@ -107,8 +109,8 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
     let copy = args.dir.join(format!("store-before-{}", wall_ms / 1000));
     copy_folder(&folder, &copy).with_context(|| format!("cannot write {}", copy.display()))?;
     let writes = survivor.into_writes(&silent_ids, wall_ms)?.into_iter();
-    MonStore::open(&folder)?.write(writes.map(|write| (write.key, write.value)), true)?;
-    announce(&args.dir, own.clone())?;
+    opened.store()?.write(writes.map(|write| (write.key, write.value)), true)?;
+    announce(&opened.store()?, own.clone())?;
     let json = json!({
         "removed": removed, "osdmap_epoch": epoch, "was_behind": is_behind, "silent_osds": silent,
         "copy": copy,
@@ -199,15 +201,15 @@ pub fn ask_osds(survivor: &mut Survivor, own: &Credentials) -> anyhow::Result<Ve
     ensure!(
         !answered.is_empty() || silent.is_empty(),
         "no OSD answers, so the newest osdmap is unknown. Start the OSDs, which need no monitor for \
-         that, and repeat the command"
+         that, and repeat the command. Start encrypted ones with `nacre device mount --start --key FILE`"
     );
     Ok(silent)
 }
 
-/// Tells the OSDs that the stopped monitor in `dir` is the only one now, so that they never dial the
+/// Tells the OSDs that the stopped monitor of `store` is the only one now, so that they never dial the
 /// removed ones again.
-pub fn announce(dir: &Path, own: Credentials) -> anyhow::Result<()> {
-    let survivor = Survivor::open(MonStore::open(&dir.join("store"))?.scan_all()?)?;
+pub fn announce(store: &MonStore, own: Credentials) -> anyhow::Result<()> {
+    let survivor = Survivor::open(store.scan_all()?)?;
     block_on(async {
         let messenger = Messenger::bind(MessengerConfig::new(own, None))?;
         let mut waiting = BTreeSet::new();
@@ -315,7 +317,17 @@ async fn catch_up(
                     waiting.remove(&id);
                     answered.insert(id);
                 }
-                MessengerEvent::ConnectFailed { address: Address::Osd { id, .. }, .. } => {
+                MessengerEvent::ConnectFailed {
+                    address: Address::Osd { id, .. },
+                    rejected,
+                    reason,
+                    ..
+                } => {
+                    ensure!(
+                        !rejected || !reason.contains("CA"),
+                        "{id} runs, but has another CA, so nothing was changed: {reason}. If this host has \
+                         missed `nacre ca rotate`, recover on another one"
+                    );
                     waiting.remove(&id);
                 }
                 _ => {}

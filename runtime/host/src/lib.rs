@@ -18,6 +18,7 @@ pub mod check;
 pub mod convert;
 pub mod device;
 pub mod disks;
+pub mod encryption;
 pub mod force_quorum;
 pub mod machine;
 pub mod mds;
@@ -30,6 +31,8 @@ pub mod place;
 pub mod recover;
 mod renumber;
 mod restart;
+pub mod rotation;
+mod sealing;
 mod services;
 pub mod shared_disk;
 mod sharing;
@@ -90,6 +93,10 @@ pub struct MachineArgs {
     /// for spinning disks, but the OSD is lost with that directory.
     #[arg(long, conflicts_with = "index_size")]
     index_in_dir: bool,
+    /// Encrypt the new disks with LUKS2. The monitors keep their keys. Default: true if any OSD of
+    /// the cluster is encrypted.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    encrypt: Option<bool>,
     /// IP address at which other hosts reach this one, or a name that resolves to it. Default: the
     /// source address of its route to the monitors, or of its default route in a new cluster.
     #[arg(long, value_name = "IP", value_parser = crate::address::parse_ip)]
@@ -357,8 +364,11 @@ fn finish_init(
         .filter(|daemon| matches!(daemon, DaemonName::Osd(_)))
         .map(DaemonName::to_string)
         .collect();
-    let json =
-        json!({"fsid": fsid, "mon": mon.to_string(), "osds": osds, "credentials": args.output});
+    let key = encryption::read_keys(&machine.folder.dir(&mon).join(nacre_keys::seal::KEY_FILE));
+    let key = key.ok().and_then(|keys| Some(keys.first()?.to_string()));
+    let json = json!({
+        "fsid": fsid, "mon": mon.to_string(), "osds": osds, "credentials": args.output, "recovery_key": key,
+    });
     output::print(context.format, &json, |_| {
         let said = describe(&mon.to_string(), &osds);
         let file = match args.output.as_path() == Path::new(ADMIN) {
@@ -369,8 +379,9 @@ fn finish_init(
             1 => "on three disks, and on three machines once there are three",
             _ => "on three machines, because OSDs share disks",
         };
+        let key = key.as_deref().map(rotation::show_key).unwrap_or_default();
         format!(
-            "Cluster {fsid} runs, with {said}.\nPools keep three copies: {copies}.\nFor the next machine:\n{file}\n    \
+            "{key}Cluster {fsid} runs, with {said}.\nPools keep three copies: {copies}.\nFor the next machine:\n{file}\n    \
              nacre host add\n\nFor a login link to the dashboard:\n\n    nacre dashboard"
         )
     });

@@ -2,21 +2,20 @@
 
 use super::disks::is_known;
 use super::shared_disk::SharedDisk;
-use super::{MachineArgs, sharing};
+use super::{MachineArgs, encryption, sharing};
 use anyhow::{Context as _, ensure};
 use nacre_admin::text::human_bytes;
 use nacre_console::output;
 use nacre_daemon::recovery_files::erase_key;
 use nacre_daemon::{Settings, admission};
+use nacre_keys::disk::Encrypted;
 use nacre_net::host::host_name;
 use nacre_process::background::{DaemonName, Folder, daemons};
 use nacre_runtime::disk::{
     BlockDevice, Contents, FileDisk, INDEX_BYTES_MIN, LOOP_CONTROL, Label, OpenDiskError,
     default_index_bytes,
 };
-use nacre_runtime::driver::{
-    OsdIdentity, kv_dir, osd_identity, remove_mount_point, unmount_if_failed, unmount_osd,
-};
+use nacre_runtime::driver::{OsdIdentity, kv_dir, osd_identity, unmount_if_failed, unmount_osd};
 use nacre_runtime::host::system_program;
 use nacre_runtime::private::shell_word;
 use nacre_runtime::tls::Credentials;
@@ -79,7 +78,10 @@ impl Disk {
     }
 
     pub fn store(&self) -> Option<nacre_store::Superblock> {
-        nacre_store::inspect(&mut FileDisk::look(&self.device).ok()?).ok()
+        nacre_store::inspect(
+            &mut FileDisk::look(&nacre_keys::disk::plaintext_of(&self.device)).ok()?,
+        )
+        .ok()
     }
 
     /// The OSD in the folder whose store is on this disk.
@@ -235,6 +237,9 @@ pub fn fresh(folder: &Folder, name: &str) -> anyhow::Result<PathBuf> {
 /// Removes the key that opens the monitors' sealed state from an OSD that leaves this machine. The
 /// disk may have failed, so an error is only reported.
 pub fn remove_recovery_key(dir: &Path) {
+    if nacre_keys::unlock::credential_file(dir).exists() {
+        return;
+    }
     let remove = || {
         admission::mount(dir, false)?;
         match erase_key(dir) {
@@ -285,6 +290,7 @@ pub struct Machine {
     pub folder: Folder,
     pub index: IndexPlace,
     pub osds_per_disk: u8,
+    pub encrypt: Option<bool>,
     pub place: super::place::Place,
     disks: Vec<Disk>,
     _lock: File,
@@ -307,6 +313,7 @@ impl Machine {
             index,
             osds_per_disk,
             place: args.place.clone(),
+            encrypt: args.encrypt,
             disks,
             _lock: lock,
         };
@@ -314,8 +321,14 @@ impl Machine {
         for (at, disk) in machine.disks.iter().enumerate() {
             let is_same =
                 |other: &Disk| other.device.canonicalize().ok() == disk.device.canonicalize().ok();
+            let is_encrypted = Encrypted::at(&disk.device).is_some();
+            if !is_encrypted {
+                // An interrupted format leaves its mapping.
+                Encrypted::lock_at(&disk.device)?;
+            }
             // Whether an OSD on the disk is kept depends on what the cluster says.
             match (disk.user_in(&machine.folder)?, Label::of_ready(&disk.device)) {
+                _ if is_encrypted => {}
                 (Some(_), _) => {}
                 (None, Some(_)) => disk.check_unused()?,
                 (None, None) if disk.holds.is_none() && disk.store().is_some() => {
@@ -333,6 +346,13 @@ impl Machine {
             );
             index.bytes_on(disk)?;
         }
+        if args.encrypt == Some(true) {
+            ensure!(
+                !machine.disks.is_empty() || std::io::stdin().is_terminal(),
+                "--encrypt needs a --disk"
+            );
+            encryption::check(&machine.disks, index)?;
+        }
         Ok(machine)
     }
 
@@ -343,7 +363,10 @@ impl Machine {
 
     /// The labels of the named disks that hold an OSD.
     pub fn labels(&self) -> Vec<Label> {
-        self.disks.iter().filter_map(|disk| Label::of_ready(&disk.device)).collect()
+        self.disks
+            .iter()
+            .filter_map(|disk| Label::of_ready(&nacre_keys::disk::plaintext_of(&disk.device)))
+            .collect()
     }
 
     /// Puts the directory of a daemon that the cluster has removed out of the way. Its data stays.
@@ -356,7 +379,7 @@ impl Machine {
             eprintln!(
                 "{daemon} was removed from the cluster: this machine no longer starts its old disk"
             );
-            return Ok(remove_mount_point(&dir)?);
+            return encryption::release(&dir);
         }
         let aside = move_aside(&self.folder, daemon, "removed")?;
         eprintln!(

@@ -53,6 +53,11 @@ pub enum MonCommand {
     /// them. Afterwards, start the monitor and add new ones.
     #[command(after_help = examples!("nacre mon force-quorum --dir /var/lib/nacre/mon.h3"))]
     ForceQuorum(force_quorum::ForceQuorumArgs),
+    /// Encrypt a stopped monitor's secrets with a passphrase, a TPM, or OpenBao or Vault.
+    #[command(after_help = examples!("nacre mon seal --dir /var/lib/nacre/mon.h1 --tpm"))]
+    Seal(crate::sealing::SealArgs),
+    /// Give a sealed monitor the passphrase that it waits for.
+    Unlock(crate::sealing::UnlockArgs),
     /// Create a new cluster's CA, monitor directories and administrator's credential.
     ///
     /// Starts no daemons. Use this in place of `nacre init` when your own tooling deploys them.
@@ -98,6 +103,8 @@ impl MonCommand {
                 mon_removal::remove_pair(context, [name, second])
             }
             MonCommand::ForceQuorum(args) => force_quorum::run(context, &args),
+            MonCommand::Seal(args) => args.run(context),
+            MonCommand::Unlock(args) => args.run(),
             MonCommand::Bootstrap(args) => {
                 let count = args.mons.len();
                 let mons: BTreeMap<String, String> = args
@@ -125,6 +132,9 @@ impl MonCommand {
                     let dir = args.out.join(format!("mon.{name}"));
                     println!("start on its host: nacre daemon mon --dir {}", dir.display());
                 }
+                eprintln!(
+                    "once a monitor runs, save recovery.key from its directory outside the cluster"
+                );
                 println!("then: export NACRE_CLUSTER={}", admin_path.display());
                 Ok(())
             }

@@ -4,18 +4,18 @@
 use super::disks::{free_port, is_known, osds_on, relocate, whole_disks};
 use super::machine::{check_name, choose_address, lock_folder, move_aside, remove_recovery_key};
 use super::shared_disk::SharedDisk;
-use super::{FolderArgs, services};
+use super::{FolderArgs, encryption, services};
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use nacre_console::{Context, output};
 use nacre_daemon::{Settings, admission};
+use nacre_keys::disk::{Encrypted, plaintext_of};
 use nacre_maps::shared_disk;
 use nacre_net::host::host_name;
 use nacre_process::background::{DaemonName, Folder, Until, daemons};
 use nacre_runtime::disk::{FileDisk, Label};
 use nacre_runtime::driver::{
-    UnmountedOsd, create_mount_point, find_whole_disk, osd_identity, owner_of, remove_mount_point,
-    unmount_if_failed,
+    UnmountedOsd, create_mount_point, find_whole_disk, osd_identity, owner_of, unmount_if_failed,
 };
 use nacre_runtime::private::shell_word;
 use nacre_runtime::reserve::release_if_full;
@@ -40,6 +40,9 @@ pub struct MountArgs {
     /// Host name for those OSDs. Default: that of this host's other OSDs, or else its host name.
     #[arg(long, requires = "start")]
     name: Option<String>,
+    /// File with the recovery key, which unlocks encrypted disks without a monitor.
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
     #[command(flatten)]
     folder: FolderArgs,
 }
@@ -55,6 +58,11 @@ pub struct EjectArgs {
 fn labels_of(device: &Path) -> anyhow::Result<Vec<(PathBuf, Label)>> {
     FileDisk::look(device)?;
     let labels = osds_on(device)?;
+    ensure!(
+        !labels.is_empty() || Encrypted::at(device).is_none(),
+        "{} is encrypted: give the recovery key with --key FILE, or use `nacre join`",
+        device.display()
+    );
     ensure!(
         !labels.is_empty(),
         "{} is not a whole disk: it does not hold an OSD with its index",
@@ -112,7 +120,7 @@ pub fn mount_all(folder: &Folder, devices: &[PathBuf]) -> anyhow::Result<Vec<u32
             Err(error) => {
                 eprintln!("warning: {daemon} is not mounted: {}", nacre_console::sentence(&error));
                 if is_new && admission::refused_status(&error).is_some() {
-                    remove_mount_point(&dir)?;
+                    encryption::release(&dir)?;
                 }
             }
         }
@@ -178,6 +186,9 @@ fn start_without_monitors(
 
 pub fn mount(context: &Context, args: &MountArgs) -> anyhow::Result<()> {
     let (folder, _lock) = lock_folder(&args.folder.dir)?;
+    if let Some(file) = &args.key {
+        encryption::recover_all(&folder, &args.devices, &encryption::read_keys(file)?)?;
+    }
     let osds = mount_all(&folder, &args.devices)?;
     ensure!(!osds.is_empty(), "no disk with an OSD could be mounted: see `nacre device ls`");
     if args.start {
@@ -223,7 +234,7 @@ fn eject_shared(context: &Context, folder: &Folder, disk: &str, named: u32) -> a
     for osd in ids.into_iter().map(DaemonName::Osd) {
         services::disable(folder, &osd)?;
         remove_recovery_key(&folder.dir(&osd));
-        remove_mount_point(&folder.dir(&osd))?;
+        encryption::release(&folder.dir(&osd))?;
     }
     let json = json!({"ejected": OsdId(named).to_string(), "directory": null, "osds": names});
     output::print(context.format, &json, |_| {
@@ -246,7 +257,8 @@ pub fn eject(context: &Context, args: &EjectArgs) -> anyhow::Result<()> {
             (first.with_context(unknown)?, None)
         }
         (Err(_), None) => {
-            let store = nacre_store::inspect(&mut FileDisk::look(Path::new(&args.disk))?);
+            let store =
+                nacre_store::inspect(&mut FileDisk::look(&plaintext_of(Path::new(&args.disk)))?);
             let store = store.with_context(|| format!("name the OSD instead of {}", args.disk))?;
             (store.osd, Some(store.osd_uuid))
         }
@@ -274,7 +286,7 @@ pub fn eject(context: &Context, args: &EjectArgs) -> anyhow::Result<()> {
     services::disable(&folder, &osd)?;
     remove_recovery_key(&dir);
     let kept = match is_whole_disk {
-        true => remove_mount_point(&dir).map(|()| None)?,
+        true => encryption::release(&dir).map(|()| None)?,
         false => Some(move_aside(&folder, &osd, "ejected")?),
     };
     output::print(context.format, &json!({"ejected": osd.to_string(), "directory": kept}), |_| {

@@ -131,6 +131,10 @@ pub fn format(context: &Context, args: &FormatArgs) -> anyhow::Result<()> {
         size_bytes: args.size,
         settings,
     };
+    anyhow::ensure!(
+        !crate::encryption::is_wanted(context, None)?,
+        "this cluster has encrypted OSDs, and this command does not encrypt: use `nacre join`"
+    );
     if let Some(id) = args.replace {
         osd_replacement::check_vacant(context, id, &spec.settings)?;
     }
@@ -171,13 +175,17 @@ pub fn format_whole_disk(
     spec: &FormatSpec,
     index_bytes: u64,
     registration: &osd::New,
+    encrypts: bool,
 ) -> anyhow::Result<Label> {
     register(context, spec, registration, |format, credentials| {
         let _progress = output::progress::waiting("formatting");
-        let new = NewWholeDisk::format(staging, format, index_bytes, &KvConfig::default())?;
-        spec.settings.save(staging)?;
-        credentials.save(&staging.join("keyring.nacre"))?;
-        Ok(new.finish()?)
+        let fill = |format: &FormatOsd| {
+            let new = NewWholeDisk::format(staging, format, index_bytes, &KvConfig::default())?;
+            spec.settings.save(staging)?;
+            credentials.save(&staging.join("keyring.nacre"))?;
+            Ok(new.finish()?)
+        };
+        if encrypts { nacre_keys::disk::format(format, credentials, fill) } else { fill(format) }
     })
 }
 

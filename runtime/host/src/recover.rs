@@ -31,7 +31,7 @@ const OLD_COPY_MS: u64 = 300_000;
 const STOPPED_TOGETHER_MS: u64 = 10_000;
 
 #[derive(Args)]
-#[command(after_help = examples!("nacre recover --from-osds"))]
+#[command(after_help = examples!("nacre recover --from-osds --key recovery.key"))]
 pub struct RecoverArgs {
     /// Take the monitors' state from the copy that the OSDs keep. Required.
     #[arg(long, required = true)]
@@ -43,7 +43,7 @@ pub struct RecoverArgs {
     /// shows.
     #[arg(long = "disk", value_name = "DEVICE")]
     disks: Vec<PathBuf>,
-    /// A saved recovery.key of a monitor. Default: the one that this machine's OSDs keep.
+    /// File with the recovery key. Default: a recovery.key that is left in a daemon's directory.
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
     /// Monitor to rebuild, such as `h1`. This machine must have its address. Give it on one machine
@@ -73,21 +73,15 @@ fn directories(folder: &Path, prefix: &str) -> Vec<PathBuf> {
 
 fn keys(args: &RecoverArgs) -> anyhow::Result<Vec<RecoveryKey>> {
     if let Some(path) = &args.key {
-        let text = fs::read(path)
-            .and_then(|bytes| nacre_os::text::normalize(&bytes))
-            .with_context(|| format!("cannot read {}", path.display()))?;
-        let key = RecoveryKey::find(&String::from_utf8_lossy(&text));
-        return Ok(vec![
-            key.with_context(|| format!("{} contains no recovery key", path.display()))?,
-        ]);
+        return crate::encryption::read_keys(path);
     }
     let texts =
         directories(&args.dir, "").into_iter().map(|dir| fs::read_to_string(dir.join(KEY_FILE)));
     let keys: Vec<_> = texts.flatten().filter_map(|text| RecoveryKey::find(&text)).collect();
     ensure!(
         !keys.is_empty(),
-        "this machine has no recovery key. Run the command on a machine that had a monitor and \
-         still has an OSD, or give a saved {KEY_FILE} with --key FILE"
+        "this machine has no recovery key: give it with --key FILE. `nacre init` and `nacre ca rotate` \
+         print it, and a monitor has it as {KEY_FILE}"
     );
     Ok(keys)
 }
@@ -99,7 +93,8 @@ fn newest_copy(args: &RecoverArgs) -> anyhow::Result<StateCopy> {
     ensure!(
         !files.is_empty(),
         "no OSD in {} has a copy of the monitors' state. Run the command as root on a machine with \
-         an OSD that has run 0.2.0 or later. Name a disk that is not found with --disk DEVICE",
+         an OSD that has run 0.2.0 or later. Name a disk that is not found with --disk DEVICE. Encrypted \
+         disks need --key FILE",
         args.dir.display()
     );
     let (keys, mut copies, mut problems) = (keys(args)?, Vec::new(), Vec::new());
@@ -191,6 +186,11 @@ fn refuse_if_a_store_is_intact(folder: &Path) -> anyhow::Result<()> {
         directories(folder, "mon.").into_iter().filter(|dir| dir.join("keyring.nacre").exists())
     {
         let _lock = DirLock::take(&dir).context("a monitor runs, so nothing was changed")?;
+        ensure!(
+            !nacre_keys::seal::is_sealed(&dir),
+            "{} has a sealed store, so nothing was changed. If its key is lost, move that directory away",
+            dir.display()
+        );
         let records =
             MonStore::open(&dir.join("store")).ok().and_then(|store| store.scan_all().ok());
         let survivor = records.and_then(|records| Survivor::open(records).ok());
@@ -251,6 +251,9 @@ fn start_in_place(folder: &Folder, osd: DaemonName) -> anyhow::Result<()> {
 pub fn run(context: &Context, args: &RecoverArgs) -> anyhow::Result<()> {
     let (folder, _lock) = lock_folder(&args.dir)?;
     refuse_if_a_store_is_intact(&args.dir)?;
+    if args.key.is_some() || keys(args).is_ok() {
+        crate::encryption::recover_all(&folder, &args.disks, &keys(args)?)?;
+    }
     start_osds(&folder, &args.disks)?;
     let copy = newest_copy(args)?;
     let (monmap, copied_ms) = (copy.monmap().clone(), copy.changed_ms());
@@ -307,7 +310,7 @@ pub fn run(context: &Context, args: &RecoverArgs) -> anyhow::Result<()> {
     }
     fs::rename(&new, &dir)?;
     fs::File::open(&args.dir)?.sync_all()?;
-    force_quorum::announce(&dir, own)?;
+    force_quorum::announce(&MonStore::open(&dir.join("store"))?, own)?;
     services::start_until(&folder, &[DaemonName::Mon(name.clone())], Until::Listening)?;
     let json = json!({"mon": name, "dir": dir, "osdmap_epoch": epoch, "copied_ms": copied_ms, "silent_osds": silent});
     output::print(context.format, &json, |_| {

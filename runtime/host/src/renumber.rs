@@ -74,10 +74,17 @@ pub fn run(context: &Context, args: &RenumberArgs) -> anyhow::Result<()> {
          beside {ADMIN} or named with --cluster",
         folder.0.display()
     );
-    let (mut daemons, mut files) = (Vec::new(), Vec::new());
+    let (mut daemons, mut files, mut locked) = (Vec::new(), Vec::new(), Vec::new());
     for (daemon, _) in members {
         let dir = folder.dir(&daemon);
         if matches!(daemon, DaemonName::Osd(_)) {
+            let unlocker = nacre_keys::unlock::credential_file(&dir);
+            files.extend(unlocker.exists().then_some(unlocker));
+            if let Err(error) = nacre_keys::unlock::unlock(&dir) {
+                eprintln!("{error:#}");
+                locked.push(daemon);
+                continue;
+            }
             match mount_osd(&dir) {
                 Err(missing @ OpenOsdError::DiskMissing { .. }) => {
                     eprintln!("{missing}");
@@ -100,6 +107,7 @@ pub fn run(context: &Context, args: &RenumberArgs) -> anyhow::Result<()> {
         daemons.push(daemon);
     }
     files.extend(credentials);
+    services::stop(&folder, &locked)?;
     services::stop(&folder, &daemons)?;
     let mut changed = Vec::new();
     for file in files {
@@ -108,6 +116,10 @@ pub fn run(context: &Context, args: &RenumberArgs) -> anyhow::Result<()> {
         }
     }
     services::start_until(&folder, &daemons, Until::Listening)?;
+    ensure!(
+        locked.is_empty(),
+        "all but the encrypted OSDs have changed: repeat this once the monitors have a quorum"
+    );
     let names: Vec<String> = daemons.iter().map(ToString::to_string).collect();
     output::print(context.format, &json!({"changed": changed, "started": names}), |_| {
         let started = if names.is_empty() { "no daemon".into() } else { names.join(", ") };

@@ -172,6 +172,9 @@ impl Restart<'_> {
         // the new process shows that it follows the leader.
         let dir = self.folder.dir(&DaemonName::Mon(name.into()));
         let mut own = Credentials::load(&dir.join("keyring.nacre"))?;
+        if own.key_pem == Credentials::SEALED_KEY {
+            own = Credentials { monitors: own.monitors, ..self.context.credentials()? };
+        }
         let listen = Settings::load(&dir)?.listen;
         own.monitors.retain(|mon| mon.name == name);
         if own.monitors.is_empty() || !listen.ip().is_unspecified() {

@@ -13,7 +13,7 @@ use nacre_process::background::{
 };
 use nacre_process::ready::UP;
 use nacre_runtime::clock::Clock;
-use nacre_runtime::driver::{block_on, connect, unmount_osd};
+use nacre_runtime::driver::{block_on, connect, osd_identity, unmount_osd};
 use nacre_runtime::tls::Credentials;
 use std::fs::File;
 use std::path::Path;
@@ -38,7 +38,13 @@ fn install_unit(kind: &str) -> anyhow::Result<()> {
 
 /// Starts daemons and waits until they serve.
 pub fn start(folder: &Folder, wanted: &[DaemonName]) -> anyhow::Result<()> {
-    start_until(folder, wanted, Until::Up)
+    let is_locked = |daemon: &DaemonName| nacre_keys::seal::needs_passphrase(&folder.dir(daemon));
+    let (locked, others): (Vec<_>, Vec<_>) = wanted.iter().cloned().partition(is_locked);
+    for daemon in locked.into_iter().filter(|daemon| !is_running(folder, daemon)) {
+        eprintln!("{daemon} waits for `nacre mon unlock --dir {}`", folder.dir(&daemon).display());
+        start_until(folder, &[daemon], Until::Listening)?;
+    }
+    start_until(folder, &others, Until::Up)
 }
 
 pub fn start_until(folder: &Folder, wanted: &[DaemonName], until: Until) -> anyhow::Result<()> {
@@ -129,7 +135,7 @@ pub fn is_running(folder: &Folder, daemon: &DaemonName) -> bool {
 pub fn restart(folder: &Folder, daemons: &[DaemonName]) -> anyhow::Result<()> {
     if !has_systemd(folder) {
         background::stop_all(folder, daemons)?;
-        return background::start(folder, daemons);
+        return start(folder, daemons);
     }
     daemons.iter().try_for_each(|daemon| install_unit(daemon.kind()))?;
     let units: Vec<String> = daemons.iter().map(unit_name).collect();
@@ -203,7 +209,11 @@ fn check_start(
     }
     let dir = folder.dir(daemon);
     if matches!(daemon, DaemonName::Osd(_)) {
-        admission::mount(&dir, *can_ask)?;
+        match admission::mount(&dir, *can_ask) {
+            // The daemon waits for its key.
+            Err(error) if nacre_keys::unlock::awaits_monitors(&error) => return Ok(()),
+            mounted => mounted?,
+        };
     }
     // The daemon reports a damaged file, and repairs the modes that an old release has left.
     let Ok(mut own) = Credentials::load(&dir.join("keyring.nacre")) else { return Ok(()) };
@@ -219,7 +229,7 @@ fn check_start(
         return Ok(());
     }
     own.monitors.retain(|mon| *daemon != DaemonName::Mon(mon.name.clone()));
-    if !*can_ask || own.monitors.is_empty() {
+    if !*can_ask || own.monitors.is_empty() || own.is_sealed() {
         return Ok(());
     }
     match ask_as(own.clone(), &Fsid {}, timeout).map_err(anyhow::Error::downcast::<OpError>) {
@@ -234,7 +244,8 @@ fn check_start(
                 }
             }
             anyhow::bail!(
-                "{message}. To add this machine again, run `nacre join` with a token from `nacre host add`"
+                "{message}. To add this machine again, run `nacre join` with a token from `nacre host add`. \
+                 If it has missed a new CA, run `nacre ca renew` instead"
             )
         }
         reply => *can_ask = reply.is_ok(),
@@ -263,6 +274,9 @@ pub fn stop_all(dir: &Path, named: &[DaemonName]) -> anyhow::Result<()> {
         .iter()
         .map(|daemon| folder.dir(daemon))
         .chain(named.is_empty().then(|| folder.0.join("new")));
-    let unmounted: Vec<_> = dirs.map(|dir| unmount_osd(&dir)).collect();
-    Ok(unmounted.into_iter().collect::<Result<(), _>>()?)
+    let release = |dir: std::path::PathBuf| {
+        unmount_osd(&dir)?;
+        osd_identity(&dir).map_or(Ok(()), |osd| nacre_keys::disk::lock(&osd.uuid))
+    };
+    Vec::from_iter(dirs.map(release)).into_iter().collect()
 }

@@ -127,7 +127,11 @@ impl SharedDisk {
     /// The partitions that hold an OSD.
     pub fn labels(&self) -> Vec<(PathBuf, Label)> {
         let labelled = |path: PathBuf| Label::of_ready(&path).map(|label| (path, label));
-        self.partitions().into_iter().filter_map(labelled).collect()
+        self.partitions()
+            .iter()
+            .map(|path| nacre_keys::disk::plaintext_of(path))
+            .filter_map(labelled)
+            .collect()
     }
 
     /// Whether the OSD with this UUID belongs on this disk.
@@ -148,7 +152,9 @@ pub fn check_no_siblings(path: &Path) -> anyhow::Result<()> {
     let mut disks = BlockDevice::all().into_iter().map(|disk| disk.partitions());
     let partitions = disks.find(|parts| parts.contains(&named)).unwrap_or_default();
     let others = partitions.iter().filter(|part| **part != named);
-    for label in others.filter_map(|part| Label::of_ready(&part.path())) {
+    for label in
+        others.filter_map(|part| Label::of_ready(&nacre_keys::disk::plaintext_of(&part.path())))
+    {
         ensure!(
             nacre_maps::shared_disk(&label.uuid).is_none(),
             "{} shares a disk with osd.{}, but the partition table is damaged or was edited. \

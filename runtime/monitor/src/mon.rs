@@ -7,13 +7,13 @@ use nacre_admin::auth::Mon as MonAt;
 use nacre_admin::host::{Admitted, Join};
 use nacre_daemon::wrappers::WatchHost;
 use nacre_daemon::{RENUMBER_HINT, Settings};
+use nacre_keys::seal::MonDir;
 use nacre_mon::{Mon, MonConfig};
 use nacre_process::ready::WatchReady;
 use nacre_process::{random_u64, shutdown};
 use nacre_runtime::clock::Clock;
 use nacre_runtime::driver::{DirLock, MonParts, block_on, connect, run_mon};
 use nacre_runtime::join::{JoinAnswer, JoinRequest};
-use nacre_runtime::kv::MonStore;
 use nacre_runtime::messenger::{BindError, Messenger, MessengerConfig};
 use nacre_runtime::private::check_private;
 use nacre_runtime::reserve;
@@ -61,16 +61,11 @@ fn load_and_serve(dir: &Path) -> anyhow::Result<()> {
         );
     };
     let _lock = DirLock::take(dir)?;
-    block_on(serve(dir, name, settings, credentials))?
+    block_on(serve(dir, name, settings, MonDir::open(dir, true)?))?
 }
 
-async fn serve(
-    dir: &Path,
-    name: String,
-    settings: Settings,
-    credentials: Credentials,
-) -> anyhow::Result<()> {
-    let mut store = MonStore::open(&dir.join("store"))?;
+async fn serve(dir: &Path, name: String, settings: Settings, opened: MonDir) -> anyhow::Result<()> {
+    let (mut store, credentials) = (opened.store()?, opened.credentials);
     let records = store.scan_all()?;
     let clock = Clock::start();
     let config = MonConfig::new(&name, &credentials.fsid, random_u64());

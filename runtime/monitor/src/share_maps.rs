@@ -3,10 +3,13 @@
 use crate::probes::Probes;
 use nacre_daemon::recovery_files::save_key;
 use nacre_daemon::wrappers::{WatchHost, millis};
+use nacre_maps::Access;
 use nacre_mon::{Mon, MonEffect, MonEvent, RecoveryKey};
 use nacre_runtime::messenger::Messenger;
 use nacre_runtime::tls::{ClusterCa, MonAddress};
-use nacre_types::{Instant, Machine, Outbox};
+use nacre_types::{EntityName, Epoch, Instant, Machine, Outbox};
+use nacre_wire::ErrorCode;
+use nacre_wire::messages::CommandReply;
 use std::path::Path;
 use std::time::Duration;
 
@@ -17,8 +20,11 @@ const UPKEEP_PERIOD: Duration = Duration::from_secs(2);
 pub struct ShareMaps<'a> {
     mon: WatchHost<Mon>,
     messenger: &'a Messenger,
-    /// The monitor's directory, until the recovery key is in it.
-    keyless_dir: Option<&'a Path>,
+    /// Where to keep the recovery key, unless the monitor is sealed.
+    key_dir: Option<&'a Path>,
+    saved_key: Option<RecoveryKey>,
+    /// The monmap's epoch, which changes with the CAs.
+    monmap_epoch: Epoch,
     next_upkeep: Instant,
     pub probes: Probes,
 }
@@ -28,7 +34,9 @@ impl<'a> ShareMaps<'a> {
         ShareMaps {
             mon,
             messenger,
-            keyless_dir: Some(dir),
+            key_dir: Some(dir).filter(|dir| !nacre_keys::seal::is_sealed(dir)),
+            saved_key: None,
+            monmap_epoch: Epoch::ZERO,
             next_upkeep: Instant::ZERO,
             probes: Probes::default(),
         }
@@ -36,6 +44,21 @@ impl<'a> ShareMaps<'a> {
 
     pub fn mon(&self) -> &Mon {
         &self.mon.machine
+    }
+
+    /// Lists the certificates of this monitor and its peers.
+    pub fn certificates(&self, asker: &EntityName) -> CommandReply {
+        let caps = self.mon().authmap().caps(asker, "mon");
+        if !caps.is_some_and(|caps| caps.allow_anywhere(Access::ALL)) {
+            let message = format!("{asker} may not list certificates: that needs mon 'allow *'");
+            return CommandReply {
+                code: ErrorCode::NotPermitted as i32,
+                message,
+                ..Default::default()
+            };
+        }
+        let json = serde_json::json!(self.messenger.certificates()).to_string();
+        CommandReply { json, ..CommandReply::default() }
     }
 
     fn upkeep(&mut self) {
@@ -46,8 +69,13 @@ impl<'a> ShareMaps<'a> {
             peers.map(|(peer, end)| (peer.to_string(), millis(end))).collect();
         let Some((certificate, key)) = self.mon.machine.authority() else { return };
         // A full disk shows in health, and the next turn tries again.
-        self.keyless_dir =
-            self.keyless_dir.filter(|dir| save_key(dir, &RecoveryKey::of(key)).is_err());
+        let recovery = RecoveryKey::of(key);
+        if self.saved_key.as_ref() != Some(&recovery)
+            && self.key_dir.is_some_and(|dir| save_key(dir, &recovery).is_ok())
+        {
+            self.saved_key = Some(recovery);
+        }
+        self.messenger.learn_cas(certificate);
         let (entity, auth) = (&self.messenger.credentials().entity, self.mon.machine.authmap());
         self.messenger.renew_certificate(|csr| {
             let number = auth.first_issues.get(entity).copied().unwrap_or(0);
@@ -72,7 +100,8 @@ impl Machine for ShareMaps<'_> {
                 monitors.map(|(name, address)| MonAddress { name, address }).collect();
             self.messenger.learn_monitors(&monitors);
         }
-        if now >= self.next_upkeep {
+        let epoch = self.mon.machine.monmap().epoch;
+        if std::mem::replace(&mut self.monmap_epoch, epoch) != epoch || now >= self.next_upkeep {
             self.next_upkeep = now + UPKEEP_PERIOD;
             self.upkeep();
         }

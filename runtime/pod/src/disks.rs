@@ -5,7 +5,7 @@ use nacre_admin::text::human_bytes;
 use nacre_host::device::erase_index;
 use nacre_host::machine::BYTES_MIN;
 use nacre_operator::report::DiskState;
-use nacre_runtime::disk::{BlockDevice, Contents, FileDisk, Label};
+use nacre_runtime::disk::{BlockDevice, Contents, EncryptedLabel, FileDisk, Label};
 use rustix::fs::{FallocateFlags, fallocate};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -50,6 +50,12 @@ pub fn probe(device: &BlockDevice) -> DiskState {
 
 fn try_probe(device: &BlockDevice) -> anyhow::Result<DiskState> {
     let (path, holders) = (device.path(), device.holders());
+    if holders.iter().all(|holder| holder.contains("(nacre-osd."))
+        && let Some(EncryptedLabel { fsid, osd, disk, ready, .. }) = EncryptedLabel::of(&path)
+        && (ready || Contents::of(&path)?.is_empty())
+    {
+        return Ok(DiskState::Osd { fsid, id: osd, uuid: disk, ready });
+    }
     if !holders.is_empty() {
         return Ok(DiskState::InUse(format!("it is part of {}", holders.join(", "))));
     }
@@ -93,6 +99,12 @@ fn is_raw_volume(device: &BlockDevice) -> bool {
 /// Makes a disk of the cluster `fsid` blank. Fails while its OSD runs. The label goes last, so that
 /// an interrupted attempt is repeated.
 pub fn destroy(path: &Path, fsid: &str) -> anyhow::Result<()> {
+    if let Some(label) = EncryptedLabel::of(path).filter(|label| label.fsid == fsid) {
+        nacre_keys::disk::Encrypted::lock_at(path)?;
+        return Ok(
+            FileDisk::open(path)?.clear(Some(&format!("crypto_LUKS:nacre-osd.{}", label.osd)))?
+        );
+    }
     let mut disk = FileDisk::open(path)?;
     let Some(label) = Label::of(path)?.filter(|label| label.fsid == fsid) else { return Ok(()) };
     let expected = format!("nacre:osd.{}", label.osd);

@@ -62,7 +62,9 @@ impl Volumes {
         if let Some(mut stored) = stored.clone()
             && (&stored.fsid, &stored.entity) == (&merged.fsid, &merged.entity)
         {
-            if stored.expires_at() > merged.expires_at() {
+            merged.trust(&stored.ca_pem);
+            let age = |it: &Credentials| (it.issuing_ca(), it.expires_at());
+            if age(&stored) > age(&merged) {
                 (merged.cert_pem, merged.key_pem) = (stored.cert_pem, stored.key_pem);
             }
             stored.monitors.retain(|old| merged.monitors.iter().all(|new| new.name != old.name));

@@ -15,6 +15,7 @@ use nacre_daemon::{Lineage, Settings, admission};
 use nacre_host::disks::relocate;
 use nacre_host::machine::{Disk, check_whole_disk_support};
 use nacre_host::osd_local::{check_host_name_in, journal_bytes};
+use nacre_keys::disk::{Encrypted, plaintext_of};
 use nacre_operator::report::DiskState;
 use nacre_runtime::disk::{BlockDevice, Label, default_index_bytes};
 use nacre_runtime::driver::{
@@ -36,7 +37,10 @@ pub struct OsdArgs {
     /// Blank disk to format if no disk holds the OSD yet.
     #[arg(long, value_name = "DEVICE")]
     disk: PathBuf,
-    /// The node's data directory. The OSD keeps the recovery key of a monitor in it.
+    /// Encrypt that disk.
+    #[arg(long)]
+    encrypt: bool,
+    /// The node's data directory.
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
     /// Name of the node, which is the OSD's host in the CRUSH map.
@@ -64,9 +68,13 @@ impl OsdArgs {
         let EntityName::Osd(id) = credentials.entity else {
             bail!("the Secret has the credential of {}, not of an OSD", credentials.entity);
         };
-        let device = match find_whole_disk(id.0, &self.uuid, Some(&self.disk))? {
-            Some(device) => device,
-            None => self.format(context, id, &credentials.fsid)?,
+        let device = match Encrypted::find(&self.uuid)? {
+            Some(disk) => self.unlock(&disk, &credentials)?,
+            None => {
+                self.end_interrupted_format()?;
+                let found = find_whole_disk(id.0, &self.uuid, Some(&self.disk))?;
+                found.map_or_else(|| self.format(context, id, &credentials), Ok)?
+            }
         };
         let label = Label::of_ready(&device).filter(|label| {
             label.fsid == credentials.fsid && label.osd == id.0 && label.uuid == self.uuid
@@ -108,10 +116,34 @@ impl OsdArgs {
         Ok(disk.claim()?)
     }
 
+    /// A quorum can be forced only while the OSDs run, so they accept the recovery key until then.
+    fn unlock(&self, disk: &Encrypted, own: &Credentials) -> anyhow::Result<PathBuf> {
+        let file = self.data_dir.join(nacre_keys::seal::KEY_FILE);
+        match disk.unlock(own) {
+            Err(error) if nacre_keys::unlock::awaits_monitors(&error) && file.exists() => {
+                disk.recover(&nacre_host::encryption::read_keys(&file)?)
+            }
+            unlocked => unlocked,
+        }
+    }
+
+    /// The mapping of a disk that has no header yet must never pass for a complete OSD.
+    fn end_interrupted_format(&self) -> anyhow::Result<()> {
+        let staging = self.volumes.run_dir.join("new");
+        if staging.try_exists()? {
+            unmount_osd(&staging)?;
+            std::fs::remove_dir(&staging)?;
+        }
+        nacre_keys::disk::lock(&self.uuid)
+    }
+
     /// Returns the path of the formatted disk.
-    fn format(&self, context: &Context, id: OsdId, fsid: &str) -> anyhow::Result<PathBuf> {
+    fn format(&self, context: &Context, id: OsdId, own: &Credentials) -> anyhow::Result<PathBuf> {
         let osds = self.check_is_new(context, id)?;
         check_whole_disk_support()?;
+        if self.encrypt {
+            nacre_keys::check_support()?;
+        }
         let name = self.disk.display();
         let device = BlockDevice::at(&self.disk).filter(|device| disks::all().contains_key(device));
         let device = device.with_context(|| format!("this node has no disk {name}"))?;
@@ -130,7 +162,7 @@ impl OsdArgs {
         }
         let (path, bytes) = (device.path(), device.size_bytes());
         let options = FormatOsd {
-            fsid: fsid.into(),
+            fsid: own.fsid.clone(),
             osd: id,
             uuid: self.uuid.clone(),
             device: Some(path.clone()),
@@ -145,17 +177,16 @@ impl OsdArgs {
             ..Settings::new(self.address.socket())
         };
         let staging = self.volumes.run_dir.join("new");
-        if staging.try_exists()? {
-            unmount_osd(&staging)?;
-            std::fs::remove_dir(&staging)?;
-        }
         tracing::info!("formatting {name} for {id}");
         let index_bytes = default_index_bytes(bytes);
-        let new = NewWholeDisk::format(&staging, &options, index_bytes, &KvConfig::default())?;
-        settings.save(&staging)?;
-        self.volumes.install_credentials(&staging)?;
-        new.finish()?;
-        Ok(path)
+        let fill = |options: &FormatOsd| {
+            let new = NewWholeDisk::format(&staging, options, index_bytes, &KvConfig::default())?;
+            settings.save(&staging)?;
+            self.volumes.install_credentials(&staging)?;
+            Ok(new.finish()?)
+        };
+        if self.encrypt { nacre_keys::disk::format(&options, own, fill) } else { fill(&options) }?;
+        Ok(plaintext_of(&path))
     }
 
     /// An OSD that came back with an empty store would have lost writes that it acknowledged.

@@ -7,7 +7,7 @@
 
 use super::devices::{BlockDevice, loop_device_of, read_partitions_again};
 use super::signature::NAME_PREFIX;
-use super::{FileDisk, Label, OpenDiskError};
+use super::{EncryptedLabel, FileDisk, Label, OpenDiskError};
 use crate::host::system_program;
 use nacre_store::{OpenError, inspect};
 use std::collections::BTreeSet;
@@ -53,6 +53,11 @@ impl Contents {
                 let about = format!("{} on {}", content.about, at.display());
                 found.insert(Content { about, ..content });
             }
+        }
+        if is_being_encrypted(path) {
+            found.retain(|it| {
+                !it.name.starts_with("crypto_LUKS") && !it.name.starts_with(NAME_PREFIX)
+            });
         }
         match own_store(path)? {
             OwnStore::Whole(store) => {
@@ -102,6 +107,11 @@ impl fmt::Display for Contents {
 impl FileDisk {
     /// Wipes what the disk holds if `named` names all of it; refuses if it does not.
     pub fn clear(&mut self, named: Option<&str>) -> Result<(), OpenDiskError> {
+        self.clear_to(named, &[])
+    }
+
+    /// Like [`FileDisk::clear`], and the same write leaves `head` at the disk's start.
+    pub fn clear_to(&mut self, named: Option<&str>, head: &[u8]) -> Result<(), OpenDiskError> {
         let path = self.path.canonicalize().unwrap_or_else(|_| self.path.clone());
         if let Some(device) = loop_device_of(&path) {
             let holder = device.path().display().to_string();
@@ -110,14 +120,20 @@ impl FileDisk {
         let contents = Contents::of(&path)?;
         contents.check(named)?;
         // An interrupted format leaves a label, and perhaps a store that was never used.
-        if contents.is_empty() && Label::read(self).is_none() {
+        if contents.is_empty()
+            && Label::read(self).is_none()
+            && head.is_empty()
+            && !is_being_encrypted(&path)
+        {
             return Ok(());
         }
         if Label::read(self).is_some() {
             self.check_no_heartbeat()?;
+        } else if super::EncryptedLabel::of(&path).is_some_and(|label| label.ready) {
+            self.check_no_encrypted_heartbeat()?;
         }
         let failed = |source| OpenDiskError::Open { path: path.clone(), source };
-        wipe_ends(&path).map_err(failed)?;
+        wipe_ends(&path, head).map_err(failed)?;
         read_partitions_again(&self.file);
         // Whatever were left would come back to life one day.
         let left = Contents::of(&path)?;
@@ -129,13 +145,14 @@ impl FileDisk {
 }
 
 /// By the plain file, whose last sectors need not fill a block.
-fn wipe_ends(path: &Path) -> io::Result<()> {
+fn wipe_ends(path: &Path, head: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().read(true).write(true).open(path)?;
     let length = file.seek(SeekFrom::End(0))?;
     let zeros = vec![0; WIPED_BYTES.min(length) as usize];
     for offset in [length - zeros.len() as u64, 0] {
         file.seek(SeekFrom::Start(offset))?;
-        file.write_all(&zeros)?;
+        let head = if offset == 0 { head } else { &[] };
+        file.write_all(&[head, &zeros[head.len()..]].concat())?;
         file.sync_all()?;
     }
     Ok(())
@@ -209,6 +226,10 @@ fn plain(text: &str) -> String {
         .collect()
 }
 
+fn is_being_encrypted(path: &Path) -> bool {
+    EncryptedLabel::of(path).is_some_and(|label| !label.ready)
+}
+
 enum OwnStore {
     None,
     /// Formatting began and did not end: there is nothing in it yet.
@@ -220,7 +241,7 @@ fn own_store(path: &Path) -> Result<OwnStore, OpenDiskError> {
     let whole = |name: String, about: String| Ok(OwnStore::Whole(Content { name, about }));
     let mut disk = FileDisk::look(path)?;
     let label = Label::read(&mut disk);
-    if label.as_ref().is_some_and(|label| !label.ready) {
+    if label.as_ref().is_some_and(|label| !label.ready) || is_being_encrypted(path) {
         return Ok(OwnStore::Unfinished);
     }
     match inspect(&mut disk) {

@@ -124,7 +124,7 @@ impl BlockDevice {
     }
 
     /// The devices that it is made of.
-    fn below(&self) -> Vec<BlockDevice> {
+    pub fn below(&self) -> Vec<BlockDevice> {
         let whole = || {
             let folder = self.folder().canonicalize().ok().filter(|_| self.is_partition())?;
             Some(folder.parent()?.file_name()?.to_str()?.to_string())

@@ -114,6 +114,22 @@ impl FileDisk {
         Ok(format!("{}/{}", boot.trim(), self.file.metadata().map_err(failed)?.rdev()))
     }
 
+    /// Refuses an encrypted disk whose heartbeat changes its ciphertext. Takes 5 s.
+    pub(crate) fn check_no_encrypted_heartbeat(&mut self) -> Result<(), OpenDiskError> {
+        let mut read = || {
+            self.read_at(super::EncryptedLabel::HEADER_BYTES + Heartbeat::OFFSET, BLOCK)
+                .ok()
+                .map(|block| block.to_vec())
+        };
+        let first = read();
+        std::thread::sleep(HEARTBEAT_PERIOD * SILENT_PERIODS);
+        if read() == first {
+            return Ok(());
+        }
+        let reason = "its OSD is running on a host that reaches the same disk. Nothing was changed";
+        Err(Refusal::new(reason).of(&self.path))
+    }
+
     /// Refuses a disk that is in use through another attachment. Takes 5 s if its last user there
     /// did not stop in order.
     pub(crate) fn check_no_heartbeat(&mut self) -> Result<(), OpenDiskError> {

@@ -16,7 +16,7 @@ const WAIT_FOR_MORE: Duration = Duration::from_secs(2);
 
 /// Searches all devices but those that another device is made of, such as one of several paths to
 /// the same disk. Of the devices that may be images, only `named` is searched.
-pub(crate) fn search_free(
+pub fn search_free(
     named: Option<&Path>,
     matches: impl Fn(&Path) -> bool + Send + Sync + 'static,
 ) -> Vec<PathBuf> {

@@ -7,13 +7,13 @@
 
 use super::completeness::{self, Defect};
 use super::written_logs::WrittenLogs;
-use super::{options, wal};
+use super::{Cipher, options, wal};
 use bytes::Bytes;
 use nacre_store::KvError;
 use rocksdb::{DB, IteratorMode, WriteBatch, WriteOptions};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::RecvTimeoutError;
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 use std::thread;
 use std::time::Duration;
 use tokio::sync::mpsc as reactor;
@@ -51,6 +51,7 @@ pub struct MonStore {
 struct Database {
     db: DB,
     path: PathBuf,
+    cipher: OnceLock<Cipher>,
     /// Locked for the whole of a write.
     logs: Mutex<WrittenLogs>,
 }
@@ -79,7 +80,12 @@ impl MonStore {
         options.create_if_missing(create);
         let db = DB::open(&options, path).map_err(|error| failed(error.into_string()))?;
         let logs = WrittenLogs::open(path).map_err(|error| failed(error.to_string()))?;
-        let database = Arc::new(Database { db, path: path.into(), logs: Mutex::new(logs) });
+        let database = Arc::new(Database {
+            db,
+            cipher: OnceLock::new(),
+            path: path.into(),
+            logs: Mutex::new(logs),
+        });
         let (submissions, jobs) = mpsc::channel();
         let (report, ended) = reactor::unbounded_channel();
         let work = {
@@ -93,12 +99,25 @@ impl MonStore {
         Ok(MonStore { database, submissions: Some(submissions), ended, thread: Some(thread) })
     }
 
+    /// Encrypts and decrypts all values from now on.
+    pub fn sealed_with(self, cipher: Cipher) -> MonStore {
+        assert!(self.database.cipher.set(cipher).is_ok(), "a store has one key");
+        self
+    }
+
     /// Everything, in key order.
     pub fn scan_all(&self) -> Result<Vec<(Vec<u8>, Bytes)>, KvError> {
         let pairs = self.database.db.iterator(IteratorMode::Start);
         pairs
             .map(|pair| match pair {
-                Ok((key, value)) => Ok((key.into_vec(), Bytes::from(value.into_vec()))),
+                Ok((key, value)) => {
+                    let value = match self.database.cipher.get() {
+                        Some(cipher) => cipher.open(&key, &value),
+                        None => Some(value.into_vec()),
+                    };
+                    let damaged = || self.database.failed("scan", "a record does not decrypt");
+                    Ok((key.into_vec(), Bytes::from(value.ok_or_else(damaged)?)))
+                }
                 Err(error) => Err(self.database.failed("scan", error)),
             })
             .collect()
@@ -189,6 +208,9 @@ impl Database {
         let mut batch = WriteBatch::default();
         for (key, value) in writes {
             match value {
+                Some(value) if let Some(cipher) = self.cipher.get() => {
+                    batch.put(&key, cipher.seal(&key, &value))
+                }
                 Some(value) => batch.put(key, value),
                 None => batch.delete(key),
             }

@@ -2,7 +2,7 @@
 //! its hash.
 
 use super::CA_BYTES;
-use crate::tls::{CertificateInfo, Credentials, ca_subject, der_from_pem};
+use crate::tls::{CertificateInfo, Credentials, all_from_pem, ca_subject, der_from_pem};
 use nacre_types::EntityKind;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
@@ -30,7 +30,7 @@ pub fn pin_of_pem(ca_pem: &str) -> Result<[u8; CA_BYTES], String> {
 
 /// A monitor shows its certificate and that of the CA.
 pub fn server_config(credentials: &Credentials) -> Result<Arc<ServerConfig>, String> {
-    let chain = vec![der_from_pem(&credentials.cert_pem)?, der_from_pem(&credentials.ca_pem)?];
+    let chain = [all_from_pem(&credentials.cert_pem), all_from_pem(&credentials.ca_pem)].concat();
     let key =
         PrivateKeyDer::from_pem_slice(credentials.key_pem.as_bytes()).map_err(|e| e.to_string())?;
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
@@ -87,7 +87,13 @@ impl ServerCertVerifier for PinnedVerifier {
         let mut roots = RootCertStore::empty();
         roots.add(ca.clone().into_owned())?;
         let parsed = ParsedCertificate::try_from(end_entity)?;
-        verify_server_cert_signed_by_trust_anchor(&parsed, &roots, &[], now, self.algorithms.all)?;
+        verify_server_cert_signed_by_trust_anchor(
+            &parsed,
+            &roots,
+            intermediates,
+            now,
+            self.algorithms.all,
+        )?;
         let (fsid, _) = ca_subject(ca).map_err(|e| refuse(&e))?;
         let info = CertificateInfo::from_der(end_entity).and_then(|info| info.of_cluster(&fsid));
         match info {

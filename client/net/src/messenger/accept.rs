@@ -1,7 +1,7 @@
 //! Connections others make to us.
 
 use super::config::{WIDE_MAX, is_near};
-use super::{Inner, explain, follow, session};
+use super::{Inner, explain, follow, renewal, session};
 use crate::tls::CertificateInfo;
 use nacre_types::EntityName;
 use quinn::{Connecting, Connection, ConnectionError, Endpoint, Incoming};
@@ -60,6 +60,9 @@ async fn accept(inner: Rc<Inner>, address: SocketAddr, begun: Begun, is_tunnel: 
         Ok((connection, entity)) if inner.is_revoked(&entity, &connection) => {
             turned_away(&inner, address, &format!("its certificate of {entity} is revoked"));
             connection.close(explain::CODE_REVOKED.into(), follow::revoked_reason().as_bytes());
+        }
+        Ok((connection, _)) if inner.is_of_retired_ca(&connection) => {
+            connection.close(explain::CODE_NORMAL.into(), renewal::RETIRED_REASON.as_bytes());
         }
         Ok((connection, entity)) => {
             let Some(_place) = inner.accepted.take(entity.tag(), 1) else {

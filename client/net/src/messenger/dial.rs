@@ -75,6 +75,8 @@ pub(super) struct Dialed {
 /// Dials a session's target and serves the connection. Runs as a task of its own.
 pub(super) async fn run(inner: Rc<Inner>, session: Rc<Session>) {
     let Some(route) = session.route().cloned() else { return };
+    // Another messenger of this process may have renewed the certificate.
+    inner.refresh_credentials("");
     let dialed = tokio::select! {
         dialed = dial_route(&inner, &route, &session) => dialed,
         (code, reason) = session.until_ended() => {

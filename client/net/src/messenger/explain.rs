@@ -61,7 +61,7 @@ fn alert(code: u64) -> Option<&'static str> {
         42 | 43 => "certificate is not usable",
         44 => "certificate is revoked",
         45 => "certificate expired, or a clock is wrong",
-        48 => "certificate is signed by another cluster's CA",
+        48 => "certificate is signed by another cluster's CA, or by one that was replaced",
         116 => "certificate is missing",
         120 => "protocol is not Nacre's",
         _ => return None,

@@ -9,15 +9,17 @@ use nacre_types::{EntityName, Epoch};
 use nacre_wire::messages::Maps;
 use nacre_wire::{Message, Peer, SessionId};
 use quinn::Connection;
-use rustls::pki_types::CertificateDer;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
+use std::rc::Rc;
 
 /// The reason that goes with `CODE_REVOKED`.
 pub(super) fn revoked_reason() -> String {
     let revoked = Phrase::Revoked;
-    format!("this certificate {revoked} when its entity was removed: get a new credential file")
+    format!(
+        "this certificate {revoked} when its entity was removed or got new keys: get a new credential file"
+    )
 }
 
 #[derive(Default)]
@@ -46,7 +48,7 @@ impl Messenger {
 impl Inner {
     /// The next event for the reactor. `pop` takes one from the inbox.
     pub(super) fn next_event(
-        &self,
+        self: &Rc<Inner>,
         mut pop: impl FnMut() -> Option<MessengerEvent>,
     ) -> Option<MessengerEvent> {
         loop {
@@ -73,6 +75,9 @@ impl Inner {
                     };
                     if !self.follow_monitors(from.session, maps) {
                         continue;
+                    }
+                    if let Some(ca_pem) = maps.monmap.as_deref().and_then(MonMap::cas_in) {
+                        self.learn_cas(&ca_pem);
                     }
                     if let Some(Ok(map)) = maps.authmap.as_deref().map(AuthMap::decode) {
                         self.learn_authmap(&map);
@@ -193,7 +198,5 @@ impl Inner {
 }
 
 fn issue_number(connection: &Connection) -> u64 {
-    let identity = connection.peer_identity();
-    let chain = identity.and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
-    chain.and_then(|chain| Some(tls::issue_number(chain.first()?))).unwrap_or(0)
+    super::renewal::peer_certificate(connection).map_or(0, |der| tls::issue_number(&der))
 }

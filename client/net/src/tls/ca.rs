@@ -58,24 +58,35 @@ pub struct ClusterCa {
     certificate_pem: String,
     key_pem: String,
     issuer: Issuer<'static, KeyPair>,
+    /// The CA that this one replaces, while both are trusted.
+    previous: Option<Box<ClusterCa>>,
 }
 
 impl ClusterCa {
     /// A new CA for the cluster `fsid`.
     pub fn create(fsid: &str) -> Result<ClusterCa, CaError> {
+        ClusterCa::generate(fsid, 0)
+    }
+
+    /// A new CA to replace the one with this certificate.
+    pub fn successor_of(certificate_pem: &str) -> Result<ClusterCa, CaError> {
+        let der =
+            super::certificate::der_from_pem(certificate_pem).map_err(CaError::Certificate)?;
+        let (fsid, _) = super::certificate::ca_subject(&der).map_err(CaError::Certificate)?;
+        let now = OffsetDateTime::now_utc().unix_timestamp().unsigned_abs();
+        ClusterCa::generate(&fsid, now.max(generation(certificate_pem) + 1))
+    }
+
+    fn generate(fsid: &str, generation: u64) -> Result<ClusterCa, CaError> {
         let key = KeyPair::generate().map_err(CaError::Generate)?;
-        let mut params = CertificateParams::default();
-        let validity = Validity::lasting(YEAR * CA_YEARS);
-        (params.not_before, params.not_after) = (validity.not_before, validity.not_after);
-        params.distinguished_name = subject(fsid, "Nacre cluster CA");
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];
+        let params = ca_params(fsid, generation);
         let certificate =
             params.self_signed(&key).map_err(|e| CaError::Certificate(e.to_string()))?;
         ClusterCa::from_pem(&certificate.pem(), &key.serialize_pem())
     }
 
-    /// The CA out of its two PEM texts.
+    /// The CA out of its two PEM texts. A second certificate and key are those of the CA that it
+    /// is replacing.
     pub fn from_pem(certificate_pem: &str, key_pem: &str) -> Result<ClusterCa, CaError> {
         let key = KeyPair::from_pem(key_pem).map_err(CaError::Key)?;
         let refuse = |reason: String| CaError::Certificate(reason);
@@ -86,7 +97,16 @@ impl ClusterCa {
         }
         let issuer =
             Issuer::from_ca_cert_der(&der, key).map_err(|e| CaError::Certificate(e.to_string()))?;
+        let previous = after_first(certificate_pem)
+            .map(|older| ClusterCa::from_pem(older, after_first(key_pem).unwrap_or_default()))
+            .transpose()?;
+        if previous.as_ref().is_some_and(|old| {
+            old.fsid != fsid || generation(&old.certificate_pem) >= generation(certificate_pem)
+        }) {
+            return Err(refuse("it is no successor of the present one".into()));
+        }
         Ok(ClusterCa {
+            previous: previous.map(Box::new),
             fsid,
             certificate_pem: certificate_pem.into(),
             key_pem: key_pem.into(),
@@ -157,12 +177,21 @@ impl ClusterCa {
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         params.use_authority_key_identifier_extension = true;
-        Ok(params.signed_by(&request.public_key, &self.issuer).map_err(sign)?.pem())
+        let own = params.signed_by(&request.public_key, &self.issuer).map_err(sign)?.pem();
+        let Some(previous) = &self.previous else { return Ok(own) };
+        // A peer that knows only the old CA accepts the certificate through this link.
+        let mut link = ca_params(&self.fsid, generation(&self.certificate_pem));
+        link.not_before = validity.not_before;
+        Ok(own + &link.signed_by(self.issuer.key(), &previous.issuer).map_err(sign)?.pem())
     }
 
     /// A certificate (PEM) for an HTTPS server with those DNS names and IP addresses. Its subject
     /// names no cluster, so no daemon or client takes it for an entity's.
     pub fn sign_server(&self, csr_pem: &str, names: &[String]) -> Result<String, String> {
+        // HTTPS clients learn of a new CA only from their operator, so the old one signs to the end.
+        if let Some(previous) = &self.previous {
+            return previous.sign_server(csr_pem, names);
+        }
         let text = |error: rcgen::Error| error.to_string();
         let request = CertificateSigningRequestParams::from_pem(csr_pem).map_err(text)?;
         let mut params = CertificateParams::new(names).map_err(text)?;
@@ -194,6 +223,29 @@ impl std::fmt::Debug for ClusterCa {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ClusterCa").field("fsid", &self.fsid).finish_non_exhaustive()
     }
+}
+
+fn ca_params(fsid: &str, generation: u64) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    let validity = Validity::lasting(YEAR * CA_YEARS);
+    (params.not_before, params.not_after) = (validity.not_before, validity.not_after);
+    let name =
+        if generation == 0 { "Nacre cluster CA".into() } else { format!("Nacre CA {generation}") };
+    params.distinguished_name = subject(fsid, &name);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];
+    params
+}
+
+/// A PEM text from its second block on.
+fn after_first(pem: &str) -> Option<&str> {
+    pem.match_indices("-----BEGIN").nth(1).map(|(at, _)| &pem[at..])
+}
+
+/// The generation of the CA that has issued the first certificate of a PEM text.
+pub(super) fn generation(pem: &str) -> u64 {
+    super::certificate::der_from_pem(pem)
+        .map_or(0, |der| super::certificate::issuer_generation(&der))
 }
 
 fn subject(fsid: &str, common_name: &str) -> DistinguishedName {

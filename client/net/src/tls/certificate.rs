@@ -75,6 +75,26 @@ pub(crate) fn der_from_pem(pem: &str) -> Result<CertificateDer<'static>, String>
         .map_err(|_| "there is no certificate in PEM form".to_string())
 }
 
+/// All certificates of a PEM text.
+pub(crate) fn all_from_pem(pem: &str) -> Vec<CertificateDer<'static>> {
+    CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok).collect()
+}
+
+/// The generation of the CA that a certificate names as its issuer: 0 for a cluster's first CA, and
+/// for later ones the Unix seconds of their creation.
+pub(crate) fn issuer_generation(der: &[u8]) -> u64 {
+    let Ok(certificate) = parse(der) else { return 0 };
+    let name = certificate.issuer().iter_common_name().next();
+    name.and_then(|name| name.as_str().ok()?.rsplit(' ').next()?.parse().ok()).unwrap_or(0)
+}
+
+/// Whether one of these CAs has signed the certificate itself.
+pub(crate) fn is_signed_by(der: &[u8], cas: &[CertificateDer<'_>]) -> bool {
+    let has_signed =
+        |ca| parse(der).ok()?.verify_signature(Some(parse(ca).ok()?.public_key())).ok();
+    cas.iter().any(|ca| has_signed(ca).is_some())
+}
+
 /// Unix seconds at which any certificate expires.
 pub(super) fn not_after(der: &[u8]) -> Option<i64> {
     Some(parse(der).ok()?.validity().not_after.timestamp())

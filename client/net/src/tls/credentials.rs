@@ -77,6 +77,9 @@ struct Text {
 }
 
 impl Credentials {
+    /// Stands for the key in the file of a sealed monitor.
+    pub const SEALED_KEY: &str = "sealed";
+
     /// Reads and checks a file: it must be its owner's alone, and the certificate name the entity
     /// and cluster it names.
     pub fn load(path: &Path) -> Result<Credentials, CredentialsError> {
@@ -131,7 +134,9 @@ impl Credentials {
         if fsid != self.fsid {
             return Err(format!("ca: it is of cluster {fsid}, not {}", self.fsid));
         }
-        super::Identity::from_pem(&self.key_pem).map_err(|_| "key: it is not a private key")?;
+        if self.key_pem != Credentials::SEALED_KEY {
+            super::Identity::from_pem(&self.key_pem).map_err(|_| "key: it is not a private key")?;
+        }
         Ok(())
     }
 

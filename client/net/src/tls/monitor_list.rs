@@ -7,7 +7,7 @@
 
 use super::{Credentials, CredentialsError, MonAddress};
 use nacre_os::file::{Access, Replacement};
-use nacre_types::EntityName;
+use nacre_types::{EntityKind, EntityName};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
@@ -25,9 +25,12 @@ struct Followed {
     entity: EntityName,
     path: PathBuf,
     monitors: Vec<MonAddress>,
-    /// The key and its certificate, once this process has renewed that.
-    renewed: Option<(String, String)>,
+    /// What this process has last written to the file, or got from its owner.
+    renewed: Option<Credentials>,
     read_only: Option<ReadOnlyFile>,
+    /// When a writable file was last read, and whether it has ever had a successor's key.
+    read_at: Instant,
+    is_replaced: bool,
 }
 
 struct ReadOnlyFile {
@@ -75,7 +78,16 @@ impl Credentials {
                 let Credentials { fsid, entity, monitors, .. } = credentials.clone();
                 let file = ReadOnlyFile { path: given, read_at: Instant::now(), content: None };
                 let read_only = (path.is_file() && !is_replaceable(&path)).then_some(file);
-                all.push(Followed { fsid, entity, path, monitors, renewed: None, read_only });
+                all.push(Followed {
+                    fsid,
+                    entity,
+                    path,
+                    monitors,
+                    renewed: None,
+                    read_only,
+                    read_at: Instant::now(),
+                    is_replaced: false,
+                });
             }
         }
         Ok(credentials)
@@ -88,11 +100,31 @@ impl Credentials {
         let file = all.iter_mut().find(|one| one.is_for(self))?.read_only.as_mut()?;
         if file.read_at.elapsed() >= RELOAD_INTERVAL_MIN {
             file.read_at = Instant::now();
-            let is_own = |new: &Credentials| new.entity == self.entity && new.ca_pem == self.ca_pem;
+            let is_own = |new: &Credentials| new.entity == self.entity && new.continues(self);
             file.content =
                 Credentials::load(&file.path).ok().filter(is_own).or(file.content.take());
         }
         file.content.clone()
+    }
+
+    /// Adopts the credential that `nacre auth rotate` has put into a writable file.
+    pub(crate) fn look_for_successor(&self) {
+        let mut all = followed();
+        let is_due = |one: &Followed| {
+            one.read_only.is_none() && one.read_at.elapsed() >= RELOAD_INTERVAL_MIN
+        };
+        let Some(one) = all.iter_mut().find(|one| one.is_for(self) && is_due(one)) else { return };
+        one.read_at = Instant::now();
+        if one.path.is_file()
+            && let Ok(new) = Credentials::load(&one.path)
+            && new.entity == self.entity
+            && new.continues(self)
+            && new.key_pem != self.key_pem
+            && new.issuing_ca() >= self.issuing_ca()
+            && new.issue_number() > self.issue_number()
+        {
+            (one.renewed, one.is_replaced) = (Some(new), true);
+        }
     }
 
     /// The newest list of monitors that this process knows for these credentials.
@@ -125,9 +157,18 @@ impl Credentials {
             return new.clone();
         }
         let renewed = one.and_then(|one| one.renewed.as_ref());
-        let renewed = renewed.filter(|(key_pem, _)| *key_pem == self.key_pem);
-        let cert_pem = renewed.map_or(&self.cert_pem, |(_, cert_pem)| cert_pem).clone();
-        Credentials { cert_pem, ..self.clone() }
+        let is_replaced = one.is_some_and(|one| one.is_replaced);
+        let Some(new) = renewed.filter(|new| is_replaced || self.is_same_as(new)) else {
+            return self.clone();
+        };
+        Credentials { monitors: self.monitors.clone(), ..new.clone() }
+    }
+
+    /// Gives all later connections of this process the key that the followed file has sealed.
+    pub fn lend_key(&self) {
+        if let Some(one) = followed().iter_mut().find(|one| one.is_for(self)) {
+            one.renewed = Some(self.clone());
+        }
     }
 
     /// Whether this process follows a file of these credentials that it can replace.
@@ -136,23 +177,62 @@ impl Credentials {
         all.iter().find(|one| one.is_for(self)).is_some_and(|one| is_replaceable(&one.path))
     }
 
-    /// Writes a new certificate for the same key to the followed file, and uses it from now on.
-    pub(crate) fn record_certificate(&self, cert_pem: &str) -> io::Result<()> {
+    /// Whether the two are one credential at different times. A daemon's key changes with the CA.
+    fn is_same_as(&self, other: &Credentials) -> bool {
+        let is_same_daemon = self.entity.kind() != EntityKind::Client
+            && (&self.fsid, &self.entity) == (&other.fsid, &other.entity);
+        self.key_pem == other.key_pem
+            || is_same_daemon && (self.is_sealed() || other.newest_ca() > 0)
+    }
+
+    /// Whether it lacks its private key, as the file of a sealed monitor does.
+    pub fn is_sealed(&self) -> bool {
+        self.key_pem == Credentials::SEALED_KEY
+    }
+
+    /// Writes the certificate and the CAs to the followed file, where they are later than its own,
+    /// and uses them from now on.
+    pub(crate) fn record_certificates(&self) -> io::Result<()> {
         let mut all = followed();
         let Some(one) = all.iter_mut().find(|one| one.is_for(self)) else { return Ok(()) };
-        let reloaded = one.read_only.as_ref().and_then(|file| file.content.as_ref());
-        if reloaded.is_some_and(|content| content.cert_pem == cert_pem) {
-            return Ok(());
-        }
+        let mut latest = self.clone();
+        one.renewed.iter().for_each(|other| latest.catch_up(other));
         rewrite(&one.path, |text, stored| {
-            let edited = text.replacen(stored.cert_pem.trim(), cert_pem.trim(), 1);
-            let is_intact = Credentials::from_toml(&edited)
-                .is_ok_and(|read| read.cert_pem.trim() == cert_pem.trim());
-            let whole = || Credentials { cert_pem: cert_pem.into(), ..stored.clone() }.to_toml();
-            (stored.key_pem == self.key_pem).then(|| if is_intact { edited } else { whole() })
+            latest.catch_up(&stored);
+            let mut new = stored.clone();
+            new.catch_up(&latest);
+            let edited = text.replacen(stored.cert_pem.trim(), new.cert_pem.trim(), 1).replacen(
+                stored.ca_pem.trim(),
+                new.ca_pem.trim(),
+                1,
+            );
+            let is_intact = Credentials::from_toml(&edited).is_ok_and(|read| {
+                read.cert_pem.trim() == new.cert_pem.trim()
+                    && read.ca_pem.trim() == new.ca_pem.trim()
+                    && read.key_pem == new.key_pem
+            });
+            (new != stored).then(|| if is_intact { edited } else { new.to_toml() })
         })?;
-        one.renewed = Some((self.key_pem.clone(), cert_pem.into()));
+        one.renewed = Some(latest);
         Ok(())
+    }
+
+    /// Takes over what is later in another copy of the same credential.
+    fn catch_up(&mut self, other: &Credentials) {
+        let age = |it: &Credentials| (it.issuing_ca(), it.expires_at());
+        if !self.is_same_as(other) {
+            return;
+        }
+        self.trust(&other.ca_pem);
+        // A sealed file must get no key, so it cannot take the certificate of a new one.
+        let fits =
+            !other.is_sealed() && (!self.is_sealed() || self.issuing_ca() == other.issuing_ca());
+        if fits && age(other) > age(self) {
+            self.cert_pem.clone_from(&other.cert_pem);
+            if !self.is_sealed() {
+                self.key_pem.clone_from(&other.key_pem);
+            }
+        }
     }
 }
 

@@ -62,6 +62,11 @@ struct Parts {
 impl Parts {
     fn new(credentials: &Credentials) -> Result<Parts, String> {
         credentials.check()?;
+        if credentials.key_pem == Credentials::SEALED_KEY {
+            return Err(
+                "its key is sealed: give an administrator's credential with --cluster".into()
+            );
+        }
         let mut provider = ring::default_provider();
         provider.cipher_suites = vec![
             ring::cipher_suite::TLS13_AES_128_GCM_SHA256,
@@ -70,8 +75,9 @@ impl Parts {
         ];
         let provider = Arc::new(provider);
         let mut roots = RootCertStore::empty();
-        let ca = certificate::der_from_pem(&credentials.ca_pem)?;
-        roots.add(ca).map_err(|e| format!("ca: {e}"))?;
+        for ca in certificate::all_from_pem(&credentials.ca_pem) {
+            roots.add(ca).map_err(|e| format!("ca: {e}"))?;
+        }
         let roots = Arc::new(roots);
         let client = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
             .build()
@@ -79,7 +85,7 @@ impl Parts {
         let algorithms = provider.signature_verification_algorithms;
         let verifier =
             ClusterVerifier { fsid: credentials.fsid.clone(), roots, algorithms, client };
-        let chain = vec![certificate::der_from_pem(&credentials.cert_pem)?];
+        let chain = certificate::all_from_pem(&credentials.cert_pem);
         let key = PrivateKeyDer::from_pem_slice(credentials.key_pem.as_bytes())
             .map_err(|e| e.to_string())?;
         Ok(Parts { provider, verifier, chain, key })

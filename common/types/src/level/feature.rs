@@ -89,6 +89,9 @@ features! {
     3 Mirroring "Mirroring images and subvolumes"
     3 BucketReplication "Bucket replication"
     3 SnapshotControl "Limits and schedules for directory snapshots, and rolling back or flattening subvolumes"
+    3 Encryption "Encrypted disks and volumes, sealed monitors, and OSDs that store no usable secret"
+    3 KeyRotation "Replacing the CA and credentials while they are in use"
+    3 Qos "Limits on IOPS and bandwidth"
 }
 
 #[cfg(test)]

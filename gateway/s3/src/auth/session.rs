@@ -33,8 +33,8 @@ impl Session {
 
     pub fn open(seal: &Seal, access_key: &str, token: &str, now_ms: u64) -> S3Result<Session> {
         let opened = || {
-            let text = seal
-                .open_secret(&binding(access_key), &URL_SAFE_NO_PAD.decode_to_vec(token).ok()?)?;
+            let text =
+                seal.open_token(&binding(access_key), &URL_SAFE_NO_PAD.decode_to_vec(token).ok()?)?;
             let [parent_key, parent_created_ms, secret_key, until_ms, policy] =
                 text.splitn(5, ' ').collect::<Vec<_>>()[..]
             else {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::hmac;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 /// A 256-bit key. It has no `Debug`, so that it cannot end up in a log.
@@ -21,6 +22,12 @@ impl Secret {
 
     pub fn generate() -> Option<Secret> {
         random().map(Secret)
+    }
+
+    /// An independent key for one purpose.
+    pub fn derive(&self, purpose: &str) -> Secret {
+        let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.0), purpose.as_bytes());
+        Secret(*tag.as_ref().first_chunk().expect("SHA-256 has 32 bytes"))
     }
 
     pub fn cipher(&self) -> LessSafeKey {

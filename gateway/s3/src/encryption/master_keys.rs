@@ -1,9 +1,11 @@
 //! The master keys of SSE-S3 and SSE-KMS. They are stored in the pool, encrypted under a root key
-//! that only the monitors can derive.
+//! that only the monitors can derive, and optionally again by a key server.
 
 use super::cipher::Secret;
-use crate::level::pool_name;
-use nacre_admin::s3::GetRootKey;
+use super::vault;
+use crate::seal::record::{Record, root_keys};
+use crate::seal::reseal::key_error;
+use bytes::Bytes;
 use nacre_bucket::{MasterKey, Store};
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -47,9 +49,10 @@ type Result<T> = std::result::Result<T, KeyError>;
 
 /// The master keys of one pool.
 pub struct MasterKeys {
-    store: Store,
+    pub(super) store: Store,
     uses_disabled: bool,
-    root: RefCell<Option<Secret>>,
+    roots: RefCell<Vec<Secret>>,
+    vault: vault::Cache,
     cache: RefCell<HashMap<String, (Instant, MasterKey)>>,
 }
 
@@ -71,7 +74,8 @@ impl MasterKeys {
     pub fn new(store: Store) -> MasterKeys {
         MasterKeys {
             store,
-            root: RefCell::default(),
+            roots: RefCell::default(),
+            vault: vault::Cache::default(),
             cache: RefCell::default(),
             uses_disabled: false,
         }
@@ -81,31 +85,85 @@ impl MasterKeys {
         MasterKeys { uses_disabled: true, ..self }
     }
 
-    /// The root key, from the monitors the first time.
-    pub(crate) async fn root(&self) -> Result<Secret> {
-        if let Some(root) = &*self.root.borrow() {
-            return Ok(root.clone());
+    /// Runs `find` on the root keys. The monitors are asked for them only if that finds nothing.
+    async fn with_roots<T>(&self, name: &str, find: impl Fn(&[Secret]) -> Option<T>) -> Result<T> {
+        if let Some(found) = find(&self.roots.borrow()) {
+            return Ok(found);
         }
-        let pool = self.store.pool();
-        let reply = pool.cluster().ask(&GetRootKey { pool: pool_name(pool) }).await;
-        let root = Secret::new(reply.map_err(nacre_bucket::Error::from)?.key);
-        Ok(self.root.borrow_mut().insert(root).clone())
+        self.roots.replace(root_keys(self.store.pool()).await.map_err(nacre_bucket::Error::from)?);
+        find(&self.roots.borrow()).ok_or_else(|| KeyError::Damaged(name.into()))
     }
 
-    async fn with_new_version(&self, name: &str, mut key: MasterKey) -> Result<MasterKey> {
+    /// A version as it is stored.
+    async fn wrap(
+        &self,
+        (name, version): (&str, usize),
+        secret: &Secret,
+        transit: Option<&str>,
+    ) -> Result<Bytes> {
+        let generation = Record::load(self.store.pool()).await.map_err(key_error)?.generation();
+        let root =
+            self.with_roots(name, |roots| roots.get(generation.unwrap_or(0)).cloned()).await?;
+        let wrapped = root.wrap(secret, &binding(name, version)).ok_or(KeyError::Random)?;
+        match (transit, generation) {
+            (Some(transit), Some(_)) => vault::wrap(transit, &wrapped).await,
+            (Some(_), None) => Err(vault::failure("a key server needs `nacre s3 reseal` first")),
+            (None, _) => Ok(wrapped),
+        }
+    }
+
+    async fn with_new_version(
+        &self,
+        name: &str,
+        mut key: MasterKey,
+        transit: Option<&str>,
+    ) -> Result<MasterKey> {
         if key.versions.len() >= VERSIONS_MAX {
             return Err(KeyError::TooManyVersions(name.into()));
         }
-        let (root, secret) = (self.root().await?, Secret::generate().ok_or(KeyError::Random)?);
-        key.versions
-            .push(root.wrap(&secret, &binding(name, key.versions.len())).ok_or(KeyError::Random)?);
+        let secret = Secret::generate().ok_or(KeyError::Random)?;
+        let transit = transit.or_else(|| MasterKeys::transit_key(&key));
+        let version = Box::pin(self.wrap((name, key.versions.len()), &secret, transit)).await?;
+        key.versions.push(version);
         Ok(MasterKey { rotated_ms: self.store.pool().cluster().wall_ms(), ..key })
+    }
+
+    /// The key of OpenBao or Vault that protects the newest version.
+    pub fn transit_key(key: &MasterKey) -> Option<&str> {
+        Some(vault::parse(key.versions.last()?)?.0)
+    }
+
+    /// Encrypts all versions with the pool's present root key, and adds one that the former root key
+    /// has never protected. Those of a key server stay as they are.
+    pub(crate) async fn reseal(&self) -> Result<()> {
+        for name in &self.store.master_key_names().await? {
+            while let Some((mut key, seen)) = self.store.master_key(name).await? {
+                for version in 0..key.versions.len() {
+                    if vault::parse(&key.versions[version]).is_none() {
+                        let secret = self.open(name, &key, version).await?;
+                        key.versions[version] = self.wrap((name, version), &secret, None).await?;
+                    }
+                }
+                if MasterKeys::transit_key(&key).is_none() && key.versions.len() < VERSIONS_MAX {
+                    key = self.with_new_version(name, key, None).await?;
+                }
+                if self.store.put_master_key(name, &key, Some(seen)).await? {
+                    break;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Creates a key.
     pub async fn create(&self, name: &str) -> Result<()> {
+        self.create_in(name, None).await
+    }
+
+    /// Creates a key that works only with the `transit` key of the server in the environment.
+    pub async fn create_in(&self, name: &str, transit: Option<&str>) -> Result<()> {
         check_name(name)?;
-        let key = self.with_new_version(name, MasterKey::default()).await?;
+        let key = self.with_new_version(name, MasterKey::default(), transit).await?;
         if self.store.put_master_key(name, &key, None).await? {
             Ok(())
         } else {
@@ -138,8 +196,13 @@ impl MasterKeys {
 
     /// Adds a version, which new objects use, and returns its number. Older objects keep theirs.
     pub async fn rotate(&self, name: &str) -> Result<usize> {
+        self.rotate_in(name, None).await
+    }
+
+    /// The same, with another `transit` key than the last version has.
+    pub async fn rotate_in(&self, name: &str, transit: Option<&str>) -> Result<usize> {
         Ok(self
-            .change(name, async |key| self.with_new_version(name, key).await)
+            .change(name, async |key| self.with_new_version(name, key, transit).await)
             .await?
             .versions
             .len())
@@ -184,12 +247,12 @@ impl MasterKeys {
     }
 
     async fn open(&self, name: &str, key: &MasterKey, version: usize) -> Result<Secret> {
-        let root = self.root().await?;
-        let secret = key
-            .versions
-            .get(version)
-            .and_then(|wrapped| root.unwrap(wrapped, &binding(name, version)));
-        secret.ok_or_else(|| KeyError::Damaged(name.into()))
+        let stored = key.versions.get(version).ok_or_else(|| KeyError::Damaged(name.into()))?;
+        let (wrapped, binding) = (self.vault.unwrap(stored).await?, binding(name, version));
+        self.with_roots(name, |roots| {
+            roots.iter().rev().find_map(|root| root.unwrap(&wrapped, &binding))
+        })
+        .await
     }
 
     pub(crate) async fn version(&self, name: &str, version: u32) -> Result<Secret> {

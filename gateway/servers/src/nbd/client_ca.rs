@@ -12,6 +12,12 @@ use std::sync::Arc;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::{parse_x509_certificate, parse_x509_crl};
 
+/// All CAs of a cluster have its fsid here.
+fn organization(der: &[u8]) -> Option<String> {
+    let certificate = parse_x509_certificate(der).ok()?.1;
+    Some(certificate.subject().iter_organization().next()?.as_str().ok()?.into())
+}
+
 pub fn verifier(file: &[u8], cluster_ca: &[u8]) -> Result<Arc<dyn ClientCertVerifier>> {
     let text = str::from_utf8(file).ok().context("it has binary data: convert that to PEM")?;
     let is_whole = |all: &Vec<_>| {
@@ -24,7 +30,7 @@ pub fn verifier(file: &[u8], cluster_ca: &[u8]) -> Result<Arc<dyn ClientCertVeri
     let (mut cas, mut lists) = (Vec::new(), Vec::new());
     for (tag, der) in blocks.iter().map(|block| (block.tag(), block.contents())) {
         ensure!(
-            der != cluster_ca,
+            organization(der).is_none_or(|name| Some(name) != organization(cluster_ca)),
             "it has the cluster's own CA, so any credential would reach all images of this \
              gateway, even a revoked one: create a CA for the gateway's clients"
         );

@@ -3,9 +3,9 @@
 use anyhow::Context as _;
 use nacre_admin::s3::Certify;
 use nacre_client::Pool;
+use nacre_net::tls::Credentials;
 use nacre_net::tls::Identity;
 use nacre_s3::{Certificates, pool_name};
-use nacre_types::EntityName;
 use std::cell::RefCell;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ const RENEW_RETRY: Duration = Duration::from_secs(60);
 
 pub enum Source {
     Files { chain: PathBuf, key: PathBuf },
-    ClusterCa { names: Vec<String>, entity: EntityName },
+    ClusterCa { names: Vec<String>, own: Box<Credentials> },
 }
 
 /// The certificate in use, and what keeps it current.
@@ -47,12 +47,12 @@ impl Source {
     async fn load(&self, pool: &Pool) -> anyhow::Result<(Vec<u8>, Vec<u8>)> {
         match self {
             Source::Files { chain, key } => Ok((read(chain)?, read(key)?)),
-            Source::ClusterCa { names, entity } => {
+            Source::ClusterCa { names, own } => {
                 let identity = Identity::generate()?;
                 let order = Certify {
                     pool: pool_name(pool),
                     names: names.clone(),
-                    csr: identity.signing_request(entity)?,
+                    csr: identity.signing_request(&own.entity)?,
                 };
                 let signed = pool
                     .cluster()
@@ -62,6 +62,11 @@ impl Source {
                 Ok((signed.cert.into(), identity.key_pem().into()))
             }
         }
+    }
+
+    /// The CAs that this process trusts. When they change, another one may sign.
+    fn cas(&self) -> Option<String> {
+        if let Source::ClusterCa { own, .. } = self { Some(own.current().ca_pem) } else { None }
     }
 
     fn name(&self) -> String {
@@ -104,9 +109,12 @@ impl Certificate {
     /// Replaces the certificate when its files change or it is due for renewal. Never returns.
     pub async fn keep_current(&self) {
         let (is_issued, mut in_use) = (matches!(self.source, Source::ClusterCa { .. }), None);
+        let mut signed_under = self.source.cas();
         loop {
-            tokio::time::sleep(if is_issued { RENEW_RETRY } else { POLL_PERIOD }).await;
-            if is_issued && self.left_s() > RENEW_BEFORE_S {
+            let has_failed = is_issued && self.failure.borrow().is_some();
+            tokio::time::sleep(if has_failed { RENEW_RETRY } else { POLL_PERIOD }).await;
+            let cas = self.source.cas();
+            if is_issued && self.left_s() > RENEW_BEFORE_S && cas == signed_under {
                 continue;
             }
             let replaced = self.source.load(&self.pool).await.and_then(|pair| {
@@ -116,6 +124,7 @@ impl Certificate {
                         tracing::info!("reloaded {}", self.source.name());
                     }
                 }
+                signed_under = cas;
                 Ok(())
             });
             let failure = replaced

@@ -151,7 +151,7 @@ impl ServeArgs {
             !names.is_empty(),
             "the certificate needs the name that clients use: add --tls-name"
         );
-        Ok(Some(Source::ClusterCa { names, entity: credentials.entity.clone() }))
+        Ok(Some(Source::ClusterCa { names, own: Box::new(credentials.clone()) }))
     }
 
     /// Workers share their sockets, so their own `bind` does not fail on another gateway's.

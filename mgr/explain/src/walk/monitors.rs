@@ -127,7 +127,7 @@ impl Walk<'_> {
         self.step(RENUMBER, None);
         self.step(
             "only if all monitors are lost permanently: on one of their hosts, run `nacre recover \
-             --from-osds`",
+             --from-osds --key FILE` with the recovery key",
             None,
         );
     }

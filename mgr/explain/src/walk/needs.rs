@@ -3,6 +3,7 @@
 use super::{SILENT_MS, Walk, names, span};
 use crate::evidence::{OsdAnswer, PgView, Wait};
 use crate::explanation::Cause;
+use nacre_types::wording::Phrase;
 use nacre_types::{Needs, OsdId, PgId};
 
 impl Walk<'_> {
@@ -143,6 +144,21 @@ impl Walk<'_> {
                     format!("{primary} throttles recovery to protect client I/O"),
                 );
                 self.wait_step("recovery continues as the load allows", Some(pg));
+            }
+            Needs::Refusal(limit) if Phrase::Limit.is_in(limit) => {
+                self.leaf(Cause::Throttle, primary, format!("requests wait for {limit}"));
+                self.step(
+                    "list the limits, which `nacre qos set` changes",
+                    Some("nacre qos ls".into()),
+                );
+            }
+            Needs::Room => {
+                self.leaf(
+                    Cause::Throttle,
+                    primary,
+                    format!("{primary} is busy, so tenants take turns"),
+                );
+                self.step("see which ones load it", Some("nacre top --once".into()));
             }
             Needs::Clean => {
                 let behind = view.waits().into_iter().find(|other| {

@@ -16,6 +16,10 @@ pub enum KmsCommand {
     Create {
         /// Key name: 1 to 64 letters, digits, `-`, `_` or `.`.
         key: String,
+        /// Protect it with this transit key of OpenBao or Vault. This command and all gateways then
+        /// need $VAULT_ADDR, and $VAULT_TOKEN_FILE or $VAULT_TOKEN.
+        #[arg(long, value_name = "MOUNT/NAME")]
+        vault_key: Option<String>,
     },
     /// List master keys. SSE-S3 creates the key `default` when it is first used.
     Ls,
@@ -23,6 +27,16 @@ pub enum KmsCommand {
     Rotate {
         /// Key name.
         key: String,
+        /// Protect it with this transit key of OpenBao or Vault. This command and all gateways then
+        /// need $VAULT_ADDR, and $VAULT_TOKEN_FILE or $VAULT_TOKEN.
+        #[arg(long, value_name = "MOUNT/NAME")]
+        vault_key: Option<String>,
+        /// Only count the objects that use earlier versions.
+        #[arg(long, conflicts_with_all = ["vault_key", "finish"])]
+        status: bool,
+        /// Move those objects to the newest version. Their content is not rewritten.
+        #[arg(long, conflicts_with = "vault_key")]
+        finish: bool,
     },
     /// Refuse all reads and writes of objects that use a key, until it is enabled again.
     Disable {
@@ -45,9 +59,9 @@ impl KmsCommand {
             };
             let keys = MasterKeys::new(store.clone());
             match self {
-                KmsCommand::Create { key } => {
+                KmsCommand::Create { key, vault_key } => {
                     require_level(&store, "server-side encryption").await?;
-                    keys.create(&key).await?;
+                    keys.create_in(&key, vault_key.as_deref()).await?;
                 }
                 KmsCommand::Ls => {
                     let mut list = Vec::new();
@@ -58,6 +72,7 @@ impl KmsCommand {
                             "key": name,
                             "version": key.versions.len(),
                             "state": state,
+                            "vault_key": MasterKeys::transit_key(&key),
                             "rotated_ms": key.rotated_ms,
                         }));
                     }
@@ -68,8 +83,24 @@ impl KmsCommand {
                         )
                     });
                 }
-                KmsCommand::Rotate { key } => {
-                    let version = keys.rotate(&key).await?;
+                KmsCommand::Rotate { key, status, finish, .. } if status || finish => {
+                    let is_allowed =
+                        status || cluster.osdmap().await?.has(nacre_types::Feature::KeyRotation);
+                    anyhow::ensure!(is_allowed, "run `nacre upgrade finish` first");
+                    let counts = keys.old_users(&key, finish).await?;
+                    output::print(context.format, &json!({"key": key, "objects": counts}), |_| {
+                        let verb = if finish { "were moved from" } else { "use" };
+                        let each =
+                            counts.iter().map(|(bucket, count)| format!("\n    {bucket}: {count}"));
+                        let total: usize = counts.values().sum();
+                        format!(
+                            "{total} objects {verb} earlier versions of '{key}'{}",
+                            String::from_iter(each)
+                        )
+                    });
+                }
+                KmsCommand::Rotate { key, vault_key, .. } => {
+                    let version = keys.rotate_in(&key, vault_key.as_deref()).await?;
                     output::print(
                         context.format,
                         &json!({ "key": key, "version": version }),

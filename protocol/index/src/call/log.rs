@@ -166,11 +166,16 @@ log_calls! {
     AmendReplica = "6" in amend -> Stored {
         #[prost(message, required, tag = "1")] amend: Amend,
     }
+    /// A change that is refused with `ConditionFailed` unless the version has this `extra`.
+    AmendIfExtra = "7" in amend -> Stored {
+        #[prost(message, required, tag = "1")] amend: Amend,
+        #[prost(bytes = "bytes", tag = "2")] extra: Bytes,
+    }
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct LogCall {
-    #[prost(oneof = "LogAsk", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "LogAsk", tags = "1, 2, 3, 4, 5, 6, 7")]
     ask: Option<LogAsk>,
 }
 

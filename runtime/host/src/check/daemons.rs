@@ -55,7 +55,9 @@ pub(super) fn all(report: &mut Report, context: &Context, folder: &Folder, own: 
     }
     leftovers(report, folder);
     let keyrings = own.iter().map(|daemon| folder.dir(daemon).join("keyring.nacre"));
-    let usable = keyrings.into_iter().find(|path| Credentials::load(path).is_ok());
+    let usable = keyrings.into_iter().find(|path| {
+        Credentials::load(path).is_ok_and(|own| own.key_pem != Credentials::SEALED_KEY)
+    });
     if let Some(keyring) = usable {
         let timeout = context.timeout.min(ASK_TIMEOUT);
         let own = Context { cluster: Some(keyring), format: context.format, timeout };
@@ -70,6 +72,9 @@ fn files(daemon: &DaemonName, dir: &Path) -> anyhow::Result<()> {
     let identity = matches!(daemon, DaemonName::Osd(_)).then(|| osd_identity(dir)).transpose()?;
     if let Some(osd) = identity.as_ref().filter(|osd| osd.is_whole_disk() && !kv_dir(dir).exists())
     {
+        if nacre_keys::disk::Encrypted::find(&osd.uuid)?.is_some() {
+            return Ok(());
+        }
         // Its files are on its disk, which is not mounted.
         let missing = OpenOsdError::DiskMissing { osd: osd.osd, uuid: osd.uuid.clone() };
         return find_whole_disk(osd.osd, &osd.uuid, osd.device.as_deref())?

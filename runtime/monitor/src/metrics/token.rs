@@ -2,22 +2,24 @@
 //!
 //! The signature is an HMAC of the entity's name and creation, keyed with the CA's key. So every
 //! monitor can check it without a quorum, nothing is stored, and removing the entity revokes it.
+//! While the CA is being replaced, the tokens of both keys are valid.
 
 use nacre_mon::Mon;
 use nacre_types::EntityName;
 use ring::hmac;
 
 /// `None` if the monitor does not know the entity.
-fn key_and_message(mon: &Mon, entity: &EntityName) -> Option<(hmac::Key, String)> {
-    let key = hmac::Key::new(hmac::HMAC_SHA256, mon.authority()?.1.as_bytes());
+fn keys_and_message(mon: &Mon, entity: &EntityName) -> Option<(Vec<hmac::Key>, String)> {
+    let all = mon.authority()?.1.split_inclusive("-----END PRIVATE KEY-----\n");
+    let keys = all.map(|pem| hmac::Key::new(hmac::HMAC_SHA256, pem.as_bytes())).collect();
     let created_ms = mon.authmap().entities.get(entity)?.created_ms;
     let first_issue = mon.authmap().first_issues.get(entity).unwrap_or(&0);
-    Some((key, format!("nacre scrape token {entity} {created_ms} {first_issue}")))
+    Some((keys, format!("nacre scrape token {entity} {created_ms} {first_issue}")))
 }
 
 pub fn issue(mon: &Mon, entity: &EntityName) -> Option<String> {
-    let (key, message) = key_and_message(mon, entity)?;
-    let signature = hmac::sign(&key, message.as_bytes());
+    let (keys, message) = keys_and_message(mon, entity)?;
+    let signature = hmac::sign(keys.first()?, message.as_bytes());
     let hex = signature.as_ref().iter().map(|byte| format!("{byte:02x}"));
     Some(format!("{entity}.{}", hex.collect::<String>()))
 }
@@ -38,8 +40,8 @@ impl Token {
     }
 
     pub fn is_valid(&self, mon: &Mon) -> bool {
-        key_and_message(mon, &self.entity).is_some_and(|(key, message)| {
-            hmac::verify(&key, message.as_bytes(), &self.signature).is_ok()
+        keys_and_message(mon, &self.entity).is_some_and(|(keys, message)| {
+            keys.iter().any(|key| hmac::verify(key, message.as_bytes(), &self.signature).is_ok())
         })
     }
 }

@@ -24,6 +24,7 @@ const REISSUE_AFTER: Duration = Duration::from_secs(180 * 86_400);
 struct Issued {
     /// The monitor's host in the monmap.
     host: String,
+    ca: String,
     at: SystemTime,
     config: Arc<ServerConfig>,
 }
@@ -66,12 +67,18 @@ impl Certificates {
         let (certificate, key) = ca.await.context("this monitor has not joined its cluster yet")?;
         if let Some(issued) = &*self.issued.borrow()
             && issued.host == host
+            && issued.ca == certificate
             && issued.at.elapsed().is_ok_and(|age| age < REISSUE_AFTER)
         {
             return Ok(issued.config.clone());
         }
         let config = self.issue(&ClusterCa::from_pem(&certificate, &key)?, name, host)?;
-        let issued = Issued { host: host.into(), at: SystemTime::now(), config: config.clone() };
+        let issued = Issued {
+            host: host.into(),
+            ca: certificate,
+            at: SystemTime::now(),
+            config: config.clone(),
+        };
         self.issued.replace(Some(issued));
         Ok(config)
     }

@@ -2,6 +2,7 @@
 
 use super::viewers::{Incarnation, Viewers};
 use crate::share_maps::ShareMaps;
+use nacre_admin::keys::LIST_CERTIFICATES;
 use nacre_mon::{Mon, MonEffect, MonEvent};
 use nacre_runtime::clock::Clock;
 use nacre_runtime::messenger::Messenger;
@@ -97,7 +98,7 @@ impl<'a> SharedMon<'a> {
         }
     }
 
-    /// Hands a local command to the web thread. `None` if the packet is something else.
+    /// Hands a local command to the web thread, or returns its reply. `None` for other packets.
     fn divert(&self, from: &Peer, packet: &Packet) -> Option<Result<(), CommandReply>> {
         #[derive(Deserialize)]
         struct Head {
@@ -119,6 +120,9 @@ impl<'a> SharedMon<'a> {
             );
             return Some(Err(refusal(ErrorCode::NotPermitted, text)));
         };
+        if prefix == LIST_CERTIFICATES {
+            return Some(Err(self.mon.borrow().certificates(&from.entity)));
+        }
         let (from, command, request) = (from.clone(), command.clone(), packet.request);
         let local = LocalCommand { from, incarnation, prefix, command, request };
         let busy = |_| refusal(ErrorCode::Busy, "this monitor's HTTPS server is busy: try again");
@@ -142,7 +146,8 @@ impl Machine for &SharedMon<'_> {
             return;
         }
         self.mon.borrow_mut().step(now, event, out);
-        self.viewers.follow(self.mon.borrow().mon().authmap());
+        let mon = self.mon.borrow();
+        self.viewers.follow(mon.mon().authmap(), mon.mon().authority().map_or("", |(cas, _)| cas));
     }
 
     fn next_deadline(&self) -> Option<Instant> {

@@ -66,7 +66,21 @@ async fn until_unwanted(mon: &MonHandle, job: &RunnableJob) -> anyhow::Result<()
     let is_same = |now: &RunnableJob| {
         (&now.id, &now.owner, now.added_ms) == (&job.id, &job.owner, job.added_ms)
     };
-    while let Some(now) = runnable(mon).await.into_iter().find(is_same) {
+    // The process cannot renew its certificate, so it starts again with a new one.
+    let trust = async || {
+        let owner = job.owner.clone();
+        mon.with(move |mon, _| {
+            (
+                mon.authority().map(|it| it.0.to_owned()),
+                mon.authmap().first_issues.get(&owner).copied(),
+            )
+        })
+        .await
+    };
+    let at_start = trust().await;
+    while let Some(now) = runnable(mon).await.into_iter().find(is_same)
+        && trust().await == at_start
+    {
         if now.reported_ms != reported_ms {
             (reported_ms, heard) = (now.reported_ms, Instant::now());
         }

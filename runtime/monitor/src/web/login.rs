@@ -18,8 +18,8 @@ pub async fn login(
     local: &LocalCommand,
 ) -> CommandReply {
     let (entity, incarnation) = (local.from.entity.clone(), local.incarnation);
-    let name = entity.clone();
-    let is_allowed = move || viewers.contains(&name, incarnation);
+    let (name, ca) = (entity.clone(), viewers.newest_ca());
+    let is_allowed = move || viewers.contains(&name, incarnation) && viewers.newest_ca() == ca;
     if !is_allowed() {
         let text =
             format!("{entity} may not use the dashboard: that needs a client with mon 'allow r'");

@@ -23,6 +23,8 @@ impl Incarnation {
 #[derive(Default)]
 struct Published {
     epoch: Option<Epoch>,
+    /// The newest CA, which has signed the credentials of all valid sessions.
+    ca: String,
     entities: BTreeMap<EntityName, Incarnation>,
 }
 
@@ -30,9 +32,10 @@ struct Published {
 pub struct Viewers(Arc<RwLock<Published>>);
 
 impl Viewers {
-    pub fn follow(&self, auth: &AuthMap) {
+    pub fn follow(&self, auth: &AuthMap, cas: &str) {
+        let ca = cas.split("-----END").next().unwrap_or_default();
         let epoch = Some(auth.epoch);
-        if self.0.read().is_ok_and(|published| published.epoch == epoch) {
+        if self.0.read().is_ok_and(|published| published.epoch == epoch && published.ca == ca) {
             return;
         }
         let may_view = |entity: &&EntityName| {
@@ -42,7 +45,12 @@ impl Viewers {
         let viewers = auth.entities.keys().filter(may_view);
         let entities =
             viewers.filter_map(|one| Some((one.clone(), Incarnation::of(auth, one)?))).collect();
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Published { epoch, entities };
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) =
+            Published { epoch, ca: ca.into(), entities };
+    }
+
+    pub fn newest_ca(&self) -> String {
+        self.0.read().map(|published| published.ca.clone()).unwrap_or_default()
     }
 
     pub fn contains(&self, entity: &EntityName, incarnation: Incarnation) -> bool {

@@ -1,0 +1,130 @@
+//! `nacre qos`.
+
+use super::Context;
+use crate::cli::examples;
+use anyhow::Context as _;
+use clap::{ArgGroup, Args, Subcommand};
+use nacre_admin::qos::{Ls, Set, parse_bandwidth, parse_burst, parse_iops};
+use nacre_client::Cluster;
+use nacre_client::fs::Subvolumes;
+use nacre_console::run_new_command;
+
+#[derive(Subcommand)]
+pub enum QosCommand {
+    /// Limit an image, subvolume, bucket or pool, for all its clients together.
+    ///
+    /// Values that are not given stay as they are, and `none` removes one.
+    #[command(after_help = examples!("nacre qos set --image rbd/vm1 --iops 500 --bandwidth 100M"))]
+    #[command(group = ArgGroup::new("values").required(true).multiple(true))]
+    Set {
+        #[command(flatten)]
+        target: Target,
+        /// Reads and writes per second.
+        #[arg(long, value_name = "N", group = "values", value_parser = parse_iops)]
+        iops: Option<u64>,
+        /// Bytes read and written per second, such as 100M.
+        #[arg(long, value_name = "SIZE", group = "values", value_parser = parse_bandwidth)]
+        bandwidth: Option<u64>,
+        /// Save unused rate for this long, such as 30s, to spend it at full speed.
+        #[arg(long, value_name = "TIME", group = "values", value_parser = parse_burst)]
+        burst: Option<u64>,
+    },
+    /// List all limits.
+    Ls,
+    /// Remove a limit. That of a deleted image, subvolume or bucket is found by its old name.
+    Rm(Target),
+}
+
+#[derive(Args)]
+#[group(required = true, multiple = false)]
+pub struct Target {
+    /// An image, with its snapshots.
+    #[arg(long, value_name = "POOL/IMAGE")]
+    image: Option<String>,
+    /// The file data of a subvolume.
+    #[arg(long, value_name = "FS/NAME")]
+    subvolume: Option<String>,
+    /// A bucket of the pool s3, or POOL/BUCKET.
+    #[arg(long, value_name = "BUCKET")]
+    bucket: Option<String>,
+    /// Everything in a pool, or in POOL/NAMESPACE.
+    #[arg(long, value_name = "POOL")]
+    pool: Option<String>,
+    /// An existing limit, by the fields of `nacre qos ls --json`.
+    #[arg(long, value_name = "POOL_ID/GROUP/NAMESPACE")]
+    id: Option<String>,
+}
+
+impl Target {
+    fn parts(&self) -> (&'static str, &str) {
+        let all = [
+            ("image", &self.image),
+            ("subvolume", &self.subvolume),
+            ("bucket", &self.bucket),
+            ("pool", &self.pool),
+            ("id", &self.id),
+        ];
+        all.into_iter().find_map(|(kind, path)| Some((kind, path.as_deref()?))).unwrap_or_default()
+    }
+
+    fn name(&self) -> String {
+        <[&str; 2]>::from(self.parts()).join(" ")
+    }
+
+    async fn find(&self, cluster: Cluster) -> anyhow::Result<Set> {
+        let (kind, path) = self.parts();
+        let (pool, group) = match (kind, path.rsplit_once('/')) {
+            ("id", _) => {
+                let found =
+                    cluster.ask(&Ls::default()).await?.into_iter().find(|it| it.key() == path);
+                let found = found.context("there is no such limit: see `nacre qos ls`")?;
+                return Ok(Set::of(found.pool_id, &found.namespace, &found.group, found.name));
+            }
+            ("image", parts) => {
+                let (pool, image) = parts.context("write the image as POOL/IMAGE")?;
+                let pool = cluster.image_pool(pool).await?;
+                (pool.clone(), pool.image_info(image).await?.id)
+            }
+            ("subvolume", parts) => {
+                let (fs, name) = parts.context("write the subvolume as FS/NAME")?;
+                let found = Subvolumes::new(&cluster, fs).get(name).await?;
+                (
+                    cluster.pool(&found.data_pool).await?.with_namespace(&found.pool_namespace),
+                    String::new(),
+                )
+            }
+            ("bucket", parts) => {
+                let (pool, name) = parts.unwrap_or(("s3", path));
+                let store = nacre_servers::s3::open(&cluster, pool).await?;
+                (store.pool().clone(), store.bucket(name).await?.group().into())
+            }
+            _ => (cluster.image_pool(path).await?, String::new()),
+        };
+        Ok(Set::of(pool.id().0, pool.namespace(), &group, self.name()))
+    }
+}
+
+impl QosCommand {
+    pub fn run(self, context: &Context) -> anyhow::Result<()> {
+        match self {
+            QosCommand::Ls => run_new_command(context, &Ls::default()),
+            QosCommand::Set { target, iops, bandwidth, burst } => {
+                let scope = context.with_cluster(|cluster| target.find(cluster))?;
+                run_new_command(context, &scope.to([iops, bandwidth, burst]))
+            }
+            QosCommand::Rm(target) => {
+                let all = context.ask(&Ls::default()).map_err(nacre_console::explain_old_leader)?;
+                let all = Vec::from_iter(
+                    all.into_iter()
+                        .map(|it| Set::of(it.pool_id, &it.namespace, &it.group, it.name)),
+                );
+                let place = |it: &Set| (it.pool_id, it.namespace.clone(), it.group.clone());
+                let present = context.with_cluster(|cluster| target.find(cluster));
+                let own =
+                    all.iter().find(|it| present.as_ref().is_ok_and(|own| place(own) == place(it)));
+                let listed = own.or_else(|| all.iter().find(|it| it.name == target.name()));
+                context.run(&listed.cloned().map_or(present, Ok)?.to([Some(0); 3]))
+            }
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Finds how many requests an OSD can work on before they delay each other, as TCP Vegas does for a
+//! path. A fixed small number would waste a fast disk behind a slow network.
+
+use nacre_types::Instant;
+use std::time::Duration;
+
+/// One measurement takes at least this many requests, and this long.
+const REQUESTS_MIN: u32 = 32;
+const TIME_MIN: Duration = Duration::from_millis(20);
+/// One of so many measurements is at the least depth, and the others are compared with it.
+const CYCLE: u32 = 32;
+
+#[derive(Debug, Default)]
+pub(super) struct Depth {
+    /// Beyond the least depth.
+    extra: u64,
+    measurements: u32,
+    base: Duration,
+    since: Instant,
+    requests: u32,
+    total: Duration,
+}
+
+impl Depth {
+    pub fn extra(&self) -> u64 {
+        if self.measurements == 0 { 0 } else { self.extra }
+    }
+
+    /// A request that was started under this depth has ended.
+    pub fn record(&mut self, now: Instant, started: Instant, most: u64) {
+        if started < self.since {
+            return;
+        }
+        self.requests += 1;
+        self.total += now.since(started);
+        if self.requests < REQUESTS_MIN || now < self.since + TIME_MIN {
+            return;
+        }
+        let mean = std::mem::take(&mut self.total) / std::mem::take(&mut self.requests);
+        match self.measurements {
+            0 => self.base = mean,
+            _ if mean < self.base + self.base / 8 => {
+                self.extra = most.min(self.extra + 1 + self.extra / 8)
+            }
+            _ => self.extra = self.extra * 3 / 4,
+        }
+        (self.since, self.measurements) = (now, (self.measurements + 1) % CYCLE);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_settles_where_requests_begin_to_queue() {
+        for parallel in [4, 20, 80] {
+            let (mut depth, mut now) = (Depth::default(), Instant::ZERO);
+            for _ in 0..5000 {
+                let micros = 2000 * (4 + depth.extra()).max(parallel) / parallel;
+                let end = now + Duration::from_micros(micros);
+                depth.record(end, std::mem::replace(&mut now, end), 128);
+            }
+            assert!(
+                (parallel * 3 / 4..=parallel * 3 / 2).contains(&(4 + depth.extra)),
+                "{depth:?}"
+            );
+        }
+    }
+}

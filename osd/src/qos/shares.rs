@@ -1,0 +1,182 @@
+//! Shares an OSD between tenants by bounding the requests that it works on at once.
+//!
+//! The queue then forms here, where tenants take turns, and not in the journal or the network. A
+//! tenant that has the OSD to itself is never held back.
+
+use super::Key;
+use super::depth::Depth;
+use super::fair_queue::{FairQueue, Position};
+use crate::Tunables;
+use nacre_maps::ConfigMap;
+use nacre_types::{EntityName, Instant, mutant};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A tenant with no more requests than this is quiet, and they start at once.
+const QUIET_REQUESTS_MAX: u32 = 2;
+/// A tenant is present for this long after its last request.
+const PRESENT_FOR: Duration = Duration::from_millis(500);
+/// The others are held back for this long after a quiet tenant's request.
+const SHIELDED_FOR: Duration = Duration::from_millis(100);
+/// A request that takes longer gives up its place, so that a stuck PG does not stop the others.
+const STUCK_AFTER: Duration = Duration::from_millis(100);
+/// So many bytes cost a tenant as much as one more request.
+const COST_BYTES: u64 = 16 << 10;
+/// So many bytes take one more place, up to a maximum.
+const PLACE_BYTES: u64 = 128 << 10;
+const PLACES_MAX: u64 = 3;
+
+/// The number of a running request.
+pub(super) type Slot = u64;
+
+#[derive(Debug)]
+struct Tenant {
+    requests: u32,
+    seen: Instant,
+    /// Since when it has been present and quiet.
+    quiet_since: Instant,
+}
+
+#[derive(Debug)]
+pub(crate) struct Shares {
+    depths: [u64; 2],
+    tenants: BTreeMap<u64, Tenant>,
+    swept: Instant,
+    /// The tenant of the last request, and when that came.
+    last: (u64, Instant),
+    shared_until: Instant,
+    /// A tenant that is steadily quiet, and until when it is shielded.
+    quiet: (u64, Instant),
+    depth: Depth,
+    queue: FairQueue,
+    /// When each has started, and its places. Those of quiet tenants take none.
+    running: BTreeMap<Slot, (Instant, u64)>,
+    places: u64,
+    started: u64,
+}
+
+impl Default for Shares {
+    fn default() -> Shares {
+        let (tenants, swept, last, shared_until, quiet, queue, running) = Default::default();
+        let depths = Tunables::DEPTHS.map(|(_, default)| default);
+        Shares {
+            depths,
+            tenants,
+            swept,
+            last,
+            shared_until,
+            quiet,
+            queue,
+            running,
+            places: 0,
+            depth: Depth::default(),
+            started: 0,
+        }
+    }
+}
+
+impl Shares {
+    pub fn configure(&mut self, config: &ConfigMap, osd: &EntityName) {
+        let value = |name| config.get(osd, name)?.parse().ok();
+        self.depths = Tunables::DEPTHS.map(|(name, default)| value(name).unwrap_or(default));
+    }
+
+    /// Whether requests are treated in the order of their arrival.
+    pub fn is_off(&self) -> bool {
+        self.depths[0] == 0 || mutant!(SharesIgnored)
+    }
+
+    fn has_room(&self, now: Instant) -> bool {
+        let [shared, quiet] = self.depths;
+        let depth =
+            if now < self.quiet.1 { (quiet + self.depth.extra()).min(shared) } else { shared };
+        self.places < depth || now >= self.shared_until || self.is_off()
+    }
+
+    pub(super) fn enter(
+        &mut self,
+        now: Instant,
+        id: u64,
+        bytes: u64,
+        key: Key,
+    ) -> Result<Slot, Position> {
+        if now >= self.swept + PRESENT_FOR {
+            self.swept = now;
+            self.tenants.retain(|_, one| one.requests > 0 || now < one.seen + PRESENT_FOR);
+        }
+        let (previous, at) = std::mem::replace(&mut self.last, (id, now));
+        if previous != id && (now < at + PRESENT_FOR || !self.queue.is_empty()) {
+            self.shared_until = now + PRESENT_FOR;
+        }
+        let tenant =
+            self.tenants.entry(id).or_insert(Tenant { requests: 0, seen: now, quiet_since: now });
+        tenant.requests += 1;
+        let is_quiet = tenant.requests <= QUIET_REQUESTS_MAX;
+        if !is_quiet || now >= tenant.seen + PRESENT_FOR {
+            tenant.quiet_since = now;
+        }
+        tenant.seen = now;
+        if now >= tenant.quiet_since + PRESENT_FOR {
+            self.quiet = (id, now + SHIELDED_FOR);
+        } else if self.quiet.0 == id {
+            self.quiet.1 = now;
+        }
+        // A client can pose as any number of quiet tenants.
+        if is_quiet && (self.running.len() as u64) < 2 * self.depths[0] {
+            return Ok(self.start(now, 0));
+        }
+        match self.queue.is_empty() && self.has_room(now) {
+            true => Ok(self.occupy(now, bytes)),
+            false => Err(self.queue.push(id, 1 + bytes / COST_BYTES, key)),
+        }
+    }
+
+    pub(super) fn occupy(&mut self, now: Instant, bytes: u64) -> Slot {
+        self.start(now, (1 + bytes / PLACE_BYTES).min(PLACES_MAX))
+    }
+
+    fn start(&mut self, now: Instant, places: u64) -> Slot {
+        self.places += places;
+        self.started += 1;
+        self.running.insert(self.started, (now, places));
+        self.started
+    }
+
+    /// Takes the next request out of the queue, if there is room for it.
+    pub(super) fn next(&mut self, now: Instant) -> Option<Key> {
+        if self.queue.is_empty() {
+            return None;
+        }
+        while let Some(oldest) =
+            self.running.first_entry().filter(|it| now >= it.get().0 + STUCK_AFTER)
+        {
+            self.places -= oldest.remove().1;
+        }
+        self.has_room(now).then(|| self.queue.pop())?
+    }
+
+    pub(super) fn release(&mut self, now: Instant, tenant: u64, slot: Slot) {
+        if let Some((started, places)) = self.running.remove(&slot) {
+            self.places -= places;
+            if places > 0
+                && now < self.quiet.1
+                && self.places < self.depths[1] + self.depth.extra() + PLACES_MAX
+            {
+                self.depth.record(now, started, self.depths[0]);
+            }
+        }
+        self.tenants.entry(tenant).and_modify(|tenant| tenant.requests -= 1);
+    }
+
+    pub(super) fn cancel(&mut self, tenant: u64, position: Position) {
+        self.queue.remove(position);
+        self.tenants.entry(tenant).and_modify(|tenant| tenant.requests -= 1);
+    }
+
+    pub(super) fn next_deadline(&self) -> Instant {
+        if self.queue.is_empty() {
+            return Instant::MAX;
+        }
+        self.running.first_key_value().map_or(self.last.1, |(_, (since, _))| *since + STUCK_AFTER)
+    }
+}
