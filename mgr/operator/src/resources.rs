@@ -7,6 +7,7 @@ mod cluster;
 mod convert;
 mod copies;
 mod crd;
+mod encryption;
 mod erasure;
 mod kind;
 mod parse;

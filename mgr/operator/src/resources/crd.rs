@@ -119,6 +119,9 @@ fn object_schema(api: Api, kind: Kind) -> Value {
         Kind::ObjectStoreUser => (derived::<ObjectStoreUserSpec>(), derived::<Status>()),
     };
     erasure::describe(kind, &mut spec, derived::<ErasureCoded>());
+    if kind == Kind::Cluster {
+        super::encryption::describe(&mut spec);
+    }
     if kind == Kind::BlockPool {
         spec["properties"]["mirroring"] = derived::<MirroringSpec>();
         let text = |description| json!({"type": "string", "description": description});

@@ -57,8 +57,8 @@ pub fn parse_with_erasure<S: Spec>(
     spec: &Value,
 ) -> Result<(Parsed<S>, Option<ErasureProfile>), Invalid> {
     match parse_whole(api, spec)? {
-        Whole { parsed, erasure, mirroring: None } => Ok((parsed, erasure)),
-        _ => Err(Invalid::at("spec", "mirroring needs `parse_whole`")),
+        Whole { parsed, erasure, mirroring: None, is_encrypted: false } => Ok((parsed, erasure)),
+        _ => Err(Invalid::at("spec", "encryption or mirroring needs `parse_whole`")),
     }
 }
 
@@ -69,6 +69,8 @@ pub struct Whole<S> {
     pub parsed: Parsed<S>,
     pub erasure: Option<ErasureProfile>,
     pub mirroring: Option<Mirroring>,
+    /// Whether a cluster encrypts the disks of new OSDs.
+    pub is_encrypted: bool,
 }
 
 /// The same as [`parse`], for every valid spec.
@@ -77,8 +79,9 @@ pub fn parse_whole<S: Spec>(api: Api, spec: &Value) -> Result<Whole<S>, Invalid>
     let erasure = erasure::take(S::KIND, &mut all)?;
     let is_pool = S::KIND == Kind::BlockPool;
     let mirroring = if is_pool { copies::take_mirroring(&mut all.spec)? } else { None };
+    let is_encrypted = S::KIND == Kind::Cluster && super::encryption::take(&mut all.spec)?;
     let parsed = Parsed { spec: typed(all.spec)?, ignored: all.ignored };
-    Ok(Whole { parsed, erasure, mirroring })
+    Ok(Whole { parsed, erasure, mirroring, is_encrypted })
 }
 
 /// The spec as `nacre.io` writes it, not yet validated.

@@ -17,6 +17,7 @@ pub(super) fn translate(kind: Kind, spec: &mut Value) -> Result<Vec<String>, Inv
     if kind == Kind::Cluster {
         check_cluster_values(spec)?;
         move_cluster_fields(spec)?;
+        super::encryption::translate(spec)?;
     } else if kind == Kind::ObjectStore {
         super::erasure::cover_metadata_pool(spec)?;
     }

@@ -6,15 +6,16 @@ use anyhow::{Context as _, Result};
 use k8s_openapi::jiff::Timestamp;
 use nacre_admin::auth::{self, GetOrCreate};
 use nacre_net::messenger::EXPIRY_NOTICE_SECONDS;
-use nacre_net::tls::{Credentials, Identity, MonAddress};
+use nacre_net::tls::{Credentials, Identity};
 use nacre_types::EntityName;
 use serde_json::{Value, json};
 
 use super::api::{Type, annotation, name, text};
 use super::monitors::ADDRESS_ANNOTATION;
+use super::osds::ENCRYPT_ANNOTATION;
 use super::round::Round;
 use super::secrets::{self, encode, random_hex};
-use super::storage::find_entity;
+use super::storage::{Report, find_entity};
 use super::workloads::key;
 use crate::planner::{Workload, store_pool};
 use crate::render::{CA_KEY, KEYRING_KEY, PASSWORD_KEY, TOKEN_KEY};
@@ -131,9 +132,13 @@ impl Round<'_> {
                 Content::Placed => {
                     let placed = self.placement(workload)?;
                     metadata["labels"] = self.context.daemon_labels(component, daemon);
-                    for key in
-                        [ADDRESS_ANNOTATION, DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION]
-                    {
+                    for key in [
+                        ADDRESS_ANNOTATION,
+                        ENCRYPT_ANNOTATION,
+                        DISK_ANNOTATION,
+                        NODE_ANNOTATION,
+                        UUID_ANNOTATION,
+                    ] {
                         metadata["annotations"][key] = annotation(&placed, key).into();
                     }
                     keyring(&self.issue(&format!("{component}.{daemon}"), None).await?)
@@ -157,7 +162,10 @@ impl Round<'_> {
         let csr = Some(identity.signing_request(&entity)?);
         let issued = cluster.ask(&GetOrCreate { entity: entity.clone().into(), caps, csr }).await?;
         let cert_pem = issued.cert.context("the monitors' reply contains no certificate")?;
-        Ok(Credentials { entity, cert_pem, key_pem: identity.key_pem(), ..self.admin()? })
+        let mut new =
+            Credentials { entity, cert_pem, key_pem: identity.key_pem(), ..self.admin()? };
+        new.trust(&issued.ca);
+        Ok(new)
     }
 
     async fn scrape_token(&self) -> Result<Value> {
@@ -173,25 +181,51 @@ impl Round<'_> {
         Ok(self.cluster()?.ask(&auth::Caps { entity, caps: pool_caps(pools) }).await?)
     }
 
-    /// The Secrets whose credential expires soon, names other monitors, or is damaged.
-    pub fn outdated_credentials(&self, monitors: &[MonAddress]) -> Vec<String> {
-        let is_current = |found: Credentials| found.monitors == monitors && !expires_soon(&found);
+    /// The Secrets whose credential is due, names other monitors or CAs, or is damaged.
+    pub fn outdated_credentials(&self, report: &Report) -> Vec<String> {
+        let is_current = |mut found: Credentials| {
+            !found.trust(&report.keys.ca)
+                && found.monitors == report.monitors
+                && !is_due(&found, report)
+        };
+        let has_old_ca = |secret: &Value| {
+            !report.keys.ca.is_empty()
+                && secrets::read(secret, CA_KEY).is_ok_and(|ca| ca != report.keys.ca)
+        };
         let outdated = self.objects.all(Type::Secret).filter(|secret| {
             !secret["data"][KEYRING_KEY].is_null()
                 && !secrets::credentials(secret).is_ok_and(is_current)
+                || self.is_scrape_token(name(secret)) && has_old_ca(secret)
         });
         outdated.map(|secret| name(&secret).into()).collect()
     }
 
-    pub async fn update_credential(&mut self, name: &str, monitors: &[MonAddress]) -> Result<()> {
+    fn is_scrape_token(&self, secret: &str) -> bool {
+        secret == self.context.name(&key(&Workload::Monitoring))
+    }
+
+    pub async fn update_credential(&mut self, name: &str, report: &Report) -> Result<()> {
         let secret = self.objects.require(Type::Secret, name)?;
+        if self.is_scrape_token(name) {
+            let data = self.scrape_token().await?;
+            return self.objects.merge(Type::Secret, &secret, json!({"data": data})).await;
+        }
         let mut credentials = secrets::credentials(&secret)?;
-        if expires_soon(&credentials) {
+        credentials.trust(&report.keys.ca);
+        if is_due(&credentials, report) {
             credentials = self.issue(&credentials.entity.to_string(), None).await?;
         }
-        credentials.monitors = monitors.into();
+        credentials.monitors.clone_from(&report.monitors);
         self.objects.merge(Type::Secret, &secret, json!({"data": keyring(&credentials)})).await
     }
+}
+
+/// Whether a credential needs a new key and certificate.
+fn is_due(credentials: &Credentials, report: &Report) -> bool {
+    let first_valid = report.keys.credentials.get(&credentials.entity.to_string());
+    expires_soon(credentials)
+        || credentials.issuing_ca() < credentials.newest_ca()
+        || first_valid.is_some_and(|first| credentials.issue_number() < *first)
 }
 
 fn expires_soon(credentials: &Credentials) -> bool {

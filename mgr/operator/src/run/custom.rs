@@ -25,6 +25,7 @@ pub struct Custom {
     /// The profile of its data pool.
     pub erasure: Option<ErasureProfile>,
     pub mirroring: Option<Mirroring>,
+    pub is_encrypted: bool,
     /// Why the operator does not act on it.
     pub refusal: Option<String>,
     /// Whether an older resource takes its place.
@@ -57,7 +58,7 @@ impl Custom {
         let parsed = parse_whole(self.api, &self.object["spec"]);
         let spec = parsed.map_err(|invalid| invalid.0).map(|whole| {
             (self.erasure, self.mirroring) = (whole.erasure, whole.mirroring);
-            self.ignored = whole.parsed.ignored;
+            (self.ignored, self.is_encrypted) = (whole.parsed.ignored, whole.is_encrypted);
             whole.parsed.spec
         });
         self.refusal = spec.as_ref().err().cloned();
@@ -118,6 +119,7 @@ pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
                 mirroring,
                 refusal,
                 is_duplicate: false,
+                is_encrypted: false,
             });
         }
     }

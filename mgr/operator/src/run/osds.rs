@@ -24,6 +24,8 @@ pub const NOOUT_ANNOTATION: &str = "nacre.io/noout-set-by";
 /// On an OSD's Secret: the nodes that have a copy of its disk, separated by commas.
 pub const COPIES_ANNOTATION: &str = "nacre.io/copies-on";
 const OPERATOR: &str = "operator";
+/// The OSD encrypts its disk if it has yet to format it.
+pub const ENCRYPT_ANNOTATION: &str = "nacre.io/encrypt";
 
 impl Round<'_> {
     async fn find_osd(&self, id: u32, uuid: &str) -> Result<Option<osd::Osd>> {
@@ -42,11 +44,14 @@ impl Round<'_> {
         ensure!(found.is_some_and(|osd| osd.up == 0), "it is up, or is not in the osdmap");
         let credentials = self.issue(&format!("osd.{id}"), None).await?;
         self.delete(&Workload::Osd(id)).await?;
-        let metadata = json!({
+        let mut metadata = json!({
             "name": self.context.name(&format!("osd-{id}")),
             "labels": self.context.daemon_labels("osd", &id.to_string()),
             "annotations": {UUID_ANNOTATION: uuid, NODE_ANNOTATION: node, DISK_ANNOTATION: disk},
         });
+        if self.is_encrypted {
+            metadata["annotations"][ENCRYPT_ANNOTATION] = "true".into();
+        }
         self.objects.put_secret(metadata, keyring(&credentials)).await
     }
 

@@ -155,6 +155,7 @@ impl<'a> Reconciler<'a> {
             objects: &mut self.objects,
             connected: None,
             is_stopping: false,
+            is_encrypted: resources.iter().any(|one| one.is_encrypted),
         };
         if let Err(error) = round.check_identity() {
             for cluster in resources.iter_mut().filter(|one| one.kind == Kind::Cluster) {
@@ -178,6 +179,9 @@ impl<'a> Reconciler<'a> {
             observed.storage = Some(Storage { stoppable_nodes, ..storage.clone() });
         }
         self.outages.measure(&mut observed);
+        for cluster in resources.iter_mut().filter(|one| one.is_encrypted) {
+            cluster.ignored.extend(report.as_ref().and_then(Report::describe_plain_osds));
+        }
 
         let desired =
             with_volumes(&round.objects.kubernetes, *rook, desired, report.as_ref()).await?;

@@ -31,6 +31,8 @@ pub struct Round<'a> {
     pub connected: Option<Cluster>,
     /// See [`Desired::is_stopping`]. `desired` does not list the volumes.
     pub is_stopping: bool,
+    /// Whether new OSDs are encrypted. An invalid spec selects no disks, so it creates none.
+    pub is_encrypted: bool,
 }
 
 impl Round<'_> {

@@ -2,7 +2,6 @@
 
 use anyhow::{Context as _, Result};
 use nacre_admin::fs;
-use nacre_net::tls::MonAddress;
 use serde_json::Value;
 
 use super::api::{Type, name};
@@ -19,7 +18,7 @@ pub enum Step<'a> {
     Planned(&'a Action),
     /// A monitor has joined, and must never again start from an empty store.
     RemoveSeed(&'a str),
-    UpdateCredential(String, &'a [MonAddress]),
+    UpdateCredential(String, &'a Report),
     /// The Secret of an S3 account, and the new URL of its store.
     UpdateEndpoint(String, String),
     /// The Secret of an S3 account, and its store.
@@ -111,8 +110,8 @@ impl Round<'_> {
                     steps.push(Step::RemoveSeed(name));
                 }
             }
-            for secret in self.outdated_credentials(&report.monitors) {
-                steps.push(Step::UpdateCredential(secret, &report.monitors));
+            for secret in self.outdated_credentials(report) {
+                steps.push(Step::UpdateCredential(secret, report));
             }
             steps
                 .extend((storage.in_maintenance && !report.has_noout).then_some(Step::ForgetNoout));
@@ -155,8 +154,8 @@ impl Round<'_> {
     pub async fn execute(&mut self, step: &Step<'_>, resources: &[Custom]) -> Result<()> {
         let action = match step {
             Step::RemoveSeed(name) => return self.remove_seed(name).await,
-            Step::UpdateCredential(secret, mons) => {
-                return self.update_credential(secret, mons).await;
+            Step::UpdateCredential(secret, report) => {
+                return self.update_credential(secret, report).await;
             }
             Step::UpdateEndpoint(secret, url) => return self.update_endpoint(secret, url).await,
             Step::CheckKey(secret, store) => return self.check_key(secret, store).await,

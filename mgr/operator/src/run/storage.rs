@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use nacre_admin::status::Severity;
-use nacre_admin::{auth, crush, mon, osd, status};
+use nacre_admin::{auth, crush, keys, mon, osd, status};
 use nacre_client::{Cluster, ErrorCode};
 use nacre_net::client::{Connection, connect};
 use nacre_net::tls::{Credentials, MonAddress};
@@ -33,6 +33,17 @@ pub struct Report {
     pub pool_names: BTreeMap<String, String>,
     /// The profiles of the coded pools, by the pool's name.
     pub profiles: BTreeMap<String, String>,
+    /// Empty if the monitors are of an earlier release.
+    pub keys: keys::Keys,
+}
+
+impl Report {
+    pub fn describe_plain_osds(&self) -> Option<String> {
+        let is_plain = |id: u32| self.keys.disks.iter().all(|disk| disk.osd != id);
+        let count =
+            self.storage.osds.iter().filter(|(id, osd)| osd.is_up && is_plain(**id)).count();
+        (count > 0).then(|| format!("spec.storage.encrypted: {count} of the OSDs are older and stay plain until you replace them"))
+    }
 }
 
 /// A connection that lasts until a request fails or the credential changes.
@@ -95,7 +106,12 @@ async fn observe(cluster: Cluster, in_maintenance: bool) -> Result<Report> {
         Some((pool.pool_name.clone(), pool.options.get(nacre_maps::Pool::ERASURE)?.clone()))
     });
     let profiles = profiles.collect();
+    let keys = match cluster.ask(&keys::Status {}).await {
+        Err(error) if error.code == ErrorCode::InvalidArgument => keys::Keys::default(),
+        keys => keys?,
+    };
     Ok(Report {
+        keys,
         cluster,
         storage,
         health,

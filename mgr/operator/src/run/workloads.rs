@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::api::{Type, annotation, is_deleting, items, name, text};
 use super::environment::NAMESPACE_ANNOTATION;
 use super::monitors::ADDRESS_ANNOTATION;
+use super::osds::ENCRYPT_ANNOTATION;
 use super::round::Round;
 use crate::planner::{RETAINED, Resource, Workload, WorkloadState, store_pool};
 use crate::render::{self, DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
@@ -80,7 +81,13 @@ impl Round<'_> {
                 let placed = self.placement(workload)?;
                 let [uuid, node, disk] = [UUID_ANNOTATION, NODE_ANNOTATION, DISK_ANNOTATION]
                     .map(|key| annotation(&placed, key));
-                vec![render::osd(context, image, *id, uuid, node, disk)]
+                let mut daemon = render::osd(context, image, *id, uuid, node, disk);
+                if !annotation(&placed, ENCRYPT_ANNOTATION).is_empty() {
+                    daemon["metadata"]["annotations"][ENCRYPT_ANNOTATION] = "true".into();
+                    let args = &mut daemon["spec"]["template"]["spec"]["containers"][0]["args"];
+                    args.as_array_mut().expect("a daemon has arguments").push("--encrypt".into());
+                }
+                vec![daemon]
             }
             Workload::Mds(fs, letter) => {
                 let filesystems = &self.desired.filesystems;

@@ -79,15 +79,15 @@ fn a_bad_spec_is_refused_with_the_field_and_the_remedy() {
 
 #[test]
 fn rook_fields_that_protect_data_or_select_disks_are_never_ignored() {
-    let cluster = "storage: {config: {encryptedDevice: 'true'}} => does not encrypt
-        storage: {nodes: [{devices: [{config: {encryptedDevice: 'true'}}]}]} => does not encrypt
+    let cluster = "storage: {config: {encryptedDevice: 'yes'}} => wherever it is set
+        storage: {encrypted: false, nodes: [{config: {encryptedDevice: 'true'}}]} => wherever it
         storage: {config: {encrypted: 'true'}} => spec.storage.config.encrypted: unknown
         storage: {config: {metadataDevice: sdb}} => one disk
         storage: {storageClassDeviceSets: [{count: 3}]} => not volume claims
         storage: {useAllNodes: true, nodes: [{name: a}]} => remove one of the two
         storage: {deviceFilter: sdb, nodes: [{name: a, useAllDevices: true}]} => Rook overrides
         storage: {devices: [{name: sdb}], nodes: [{name: a, deviceFilter: sd}]} => Rook overrides
-        security: {kms: {tokenSecretName: a}} => does not encrypt
+        security: {kms: {tokenSecretName: a}} => the monitors keep the keys
         placement: {osd: {tolerations: [{key: a}]}} => spec.placement.osd
         placement: {all: {nodeAffinity: {preferred: []}}} => one required term
         network: {provider: multus} => spec.network.provider
@@ -318,5 +318,24 @@ proptest! {
         if let Err(Invalid(message)) = check(Api::Rook, Kind::Cluster, &spec) {
             prop_assert!(message.starts_with("spec"), "{}", message);
         }
+    }
+}
+
+#[test]
+fn encryption_is_found_at_every_level_of_a_rook_spec() {
+    use nacre_operator::resources::parse_whole;
+    let on = serde_json::json!({"encryptedDevice": "true"});
+    for (api, storage, expected) in [
+        (Api::Rook, serde_json::json!({"config": on}), true),
+        (
+            Api::Rook,
+            serde_json::json!({"nodes": [{"name": "a", "devices": [{"name": "sdb", "config": on}]}]}),
+            true,
+        ),
+        (Api::Rook, serde_json::json!({"config": {"encryptedDevice": "false"}}), false),
+        (Api::Nacre, serde_json::json!({"encrypted": true}), true),
+    ] {
+        let whole = parse_whole::<ClusterSpec>(api, &serde_json::json!({"storage": storage}));
+        assert_eq!(whole.unwrap().is_encrypted, expected, "{storage}");
     }
 }

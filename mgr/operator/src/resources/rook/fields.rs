@@ -49,7 +49,6 @@ const POD_SETTINGS: Rule = Ignored("the operator sets the pods' metadata, priori
 const POLLING: Rule = Ignored("the operator checks health at its own interval");
 const DATA_IS_KEPT: Rule = Ignored("deleting the resource never deletes its data");
 const NO_MIRRORING: Rule = Refused("the operator mirrors only block pools");
-const NO_ENCRYPTION: Rule = Refused("Nacre does not encrypt disks");
 const NO_CLASSES: Rule = Refused("the operator does not manage device classes or CRUSH locations");
 const NO_CLAIMS: Rule = Refused("daemons use the nodes' own disks, not volume claims");
 
@@ -111,7 +110,7 @@ const CLUSTER: Table = &[
     (Refused("deletion always waits for the volumes"), "cleanupPolicy.allowUninstallWithVolumes"),
     (Refused("only blank disks are used"), "cleanupPolicy.wipeDevicesFromOtherClusters"),
     (Ignored("Nacre authenticates with certificates"), "security.cephx.csi.keyType"),
-    (Refused("the operator does not rotate keys on request"), "security.cephx"),
+    (Refused("replace a credential with `nacre auth rotate`"), "security.cephx"),
     (Ignored("mute a health check with `nacre health mute`"), "healthCheck.muteHealthWarning"),
     (
         Ignored("only the annotations for all, mon and osd apply"),
@@ -121,7 +120,8 @@ const CLUSTER: Table = &[
     ),
     (Optional, "rbdMirroring.workers"),
     (Ignored(super::NO_MIRROR_DAEMON), "rbdMirroring"),
-    (NO_ENCRYPTION, "security.kms security.keyRotation"),
+    (Refused("the monitors keep the keys of disks"), "security.kms"),
+    (Refused("replace the keys of disks with `nacre osd rotate-key`"), "security.keyRotation"),
     (NO_CLAIMS, "mon.volumeClaimTemplate storage.storageClassDeviceSets"),
     (
         Refused("monitors are spread over nodes, not zones"),
@@ -146,7 +146,6 @@ const CLUSTER: Table = &[
 
 const DISKS: Table = &[
     (Optional, "deviceFilter devicePathFilter"),
-    (NO_ENCRYPTION, "config.encryptedDevice"),
     (NO_CLASSES, "config.deviceClass location"),
     (NO_CLAIMS, "volumeClaimTemplates"),
     (Refused("an OSD keeps everything on one disk"), "config.metadataDevice directories"),

@@ -1,0 +1,42 @@
+//! `spec.storage.encrypted`, for which the released `StorageSpec` has no place.
+
+use serde_json::{Value, json};
+
+use super::Invalid;
+
+const FIELD: &str = "encrypted";
+
+pub(super) fn take(spec: &mut Value) -> Result<bool, Invalid> {
+    let given = spec.get_mut("storage").and_then(|it| it.as_object_mut()?.remove(FIELD));
+    let invalid = || Invalid::at("spec.storage.encrypted", "must be true or false");
+    given.map_or(Some(false), |given| given.as_bool()).ok_or_else(invalid)
+}
+
+pub(super) fn describe(schema: &mut Value) {
+    schema["properties"]["storage"]["properties"][FIELD] =
+        json!({"type": "boolean", "description": "Encrypt the disks of new OSDs with LUKS2."});
+}
+
+/// Rook has the setting for each node and disk. Here it holds for all, because any disk can get a
+/// replica of any object.
+pub(super) fn translate(spec: &mut Value) -> Result<(), Invalid> {
+    fn collect(selection: &mut Value, found: &mut Vec<Value>) {
+        let config = selection.get_mut("config").and_then(Value::as_object_mut);
+        found.extend(config.and_then(|config| config.remove("encryptedDevice")));
+        for list in ["nodes", "devices"] {
+            let items = selection.get_mut(list).and_then(Value::as_array_mut);
+            items.into_iter().flatten().for_each(|item| collect(item, found));
+        }
+    }
+    let (Some(storage), mut found) = (spec.get_mut("storage"), Vec::new()) else { return Ok(()) };
+    collect(storage, &mut found);
+    if found.iter().all(super::rook::is_off) {
+        return Ok(());
+    }
+    if found.iter().chain(storage.get(FIELD)).any(|it| *it != "true" && *it != json!(true)) {
+        let reason = "write \"true\" wherever it is set: one plain disk exposes its replicas";
+        return Err(Invalid::at("spec.storage.config.encryptedDevice", reason));
+    }
+    storage[FIELD] = true.into();
+    Ok(())
+}
