@@ -46,6 +46,11 @@ pub(crate) fn passphrases(request: Bytes) -> Result<Passphrases, Refused> {
     of_secret(&Secrets::decode(request).map_err(damaged)?.all)
 }
 
+/// Whether the request has a passphrase, even one that is unusable.
+pub(crate) fn has_passphrase(request: Bytes) -> bool {
+    Secrets::decode(request).map_or(true, |secrets| secrets.all.contains_key(PASSPHRASE))
+}
+
 #[derive(Message)]
 #[prost(skip_debug)]
 struct Publication {

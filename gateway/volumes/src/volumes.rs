@@ -12,6 +12,7 @@ mod catalogue;
 mod encryption;
 mod groups;
 mod id;
+mod limits;
 mod making;
 mod mirrors;
 mod notes;
@@ -71,10 +72,7 @@ impl Volumes for ClusterVolumes {
     #[inline]
     fn remove(&self, id: &str) -> Call<'_, ()> {
         let id = id.to_owned();
-        self.0.call(async move |images: Rc<Catalogue>| match is_shared(&id) {
-            true => images.shared().remove(&id).await,
-            false => images.remove(&id).await,
-        })
+        self.0.call(async move |images: Rc<Catalogue>| images.remove_either(&id).await)
     }
 
     #[inline]
@@ -118,10 +116,7 @@ impl Volumes for ClusterVolumes {
     #[inline]
     fn modify(&self, id: &str, values: BTreeMap<String, String>) -> Call<'_, ()> {
         let id = id.to_owned();
-        self.0.call(async move |images: Rc<Catalogue>| match is_shared(&id) {
-            true => images.shared().modify(&id, &values).await,
-            false => images.modify(&id, values).await,
-        })
+        self.0.call(async move |images: Rc<Catalogue>| images.modify_either(&id, values).await)
     }
 
     #[inline]

@@ -9,6 +9,7 @@ mod hosts;
 mod images;
 mod jobs;
 mod latency;
+mod limits;
 mod log;
 mod overview;
 mod pgs;

@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::ceph::SHARED_ENCRYPTION;
-use crate::encryption::{passphrases, take_parameters};
+use crate::encryption::{has_passphrase, passphrases, take_parameters};
 use crate::proto::NodeStageVolumeRequest;
 use crate::refused::Refused;
 use crate::usage::{Access, Usage};
@@ -30,12 +30,13 @@ impl Node {
         }
         let keys = take_parameters(&mut attributes.clone()).and_then(|is_asked| match is_asked {
             true if is_shared(id) => Err(Refused::invalid(SHARED_ENCRYPTION)),
-            true => passphrases(encoded).map(Some),
+            true => passphrases(encoded.clone()).map(Some),
             false => Ok(None),
         });
         // A mount refuses a LUKS image, but the user of a raw device would overwrite its header.
         if let Err(Refused { message, .. }) = &keys
             && !matches!(usage.access, Access::Block)
+            && !has_passphrase(encoded)
             && self.ceph.is_lenient(handle, attributes)
             && self.may_be_in_plain_use(id).await?
         {

@@ -1,6 +1,7 @@
 //! What is done to images for the calls about volumes, on the thread of the cluster's client:
 //! finding them, listing them, and what is kept with them.
 
+use super::limits::{BANDWIDTH, BURST, IOPS};
 use super::making::SIZE_STEP;
 use super::mirrors::has_had_mirrors;
 use super::notes::{BLANK_UNTIL, FORMATTING, Found, KIND, STATE, VOLUME, note_changeable};
@@ -27,7 +28,7 @@ pub const PARAMETERS: &[&str] = &[POOL, NewVolume::ENCRYPTED];
 pub(super) const DELETION: &str = "deletion";
 pub(super) const NOW: &str = "now";
 /// What may be said then, and changed later.
-pub const CHANGEABLE: &[&str] = &[DELETION];
+pub const CHANGEABLE: &[&str] = &[DELETION, IOPS, BANDWIDTH, BURST];
 
 pub struct Catalogue {
     pub cluster: Cluster,
@@ -61,11 +62,13 @@ pub(super) fn check_no_snapshot(id: &str, action: &str) -> Result<()> {
 pub(super) fn check_changeable(values: &BTreeMap<String, String>) -> Result<()> {
     match values
         .iter()
+        .filter(|(name, _)| ![IOPS, BANDWIDTH, BURST].contains(&name.as_str()))
         .find(|(name, text)| *name != DELETION || ![NOW, "trash"].contains(&&***text))
     {
-        Some((name, _)) if name != DELETION => {
-            invalid(format!("'{name}' of a volume cannot be changed, but '{DELETION}'"))
-        }
+        Some((name, _)) if name != DELETION => invalid(format!(
+            "'{name}' of a volume cannot be changed, but '{}'",
+            CHANGEABLE.join("', '")
+        )),
         Some((_, text)) => invalid(format!(
             "{DELETION} is '{NOW}' or 'trash', which keeps it for a day: not '{text}'"
         )),

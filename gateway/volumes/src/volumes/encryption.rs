@@ -55,7 +55,16 @@ impl Found {
 }
 
 impl Catalogue {
+    /// An earlier release would take an encrypted volume for a damaged one, or give it the wrong size.
+    async fn check_level(&self) -> Result<()> {
+        match self.cluster.latest_osdmap().await.map_err(refusal)?.has(Feature::Encryption) {
+            true => Ok(()),
+            false => invalid("volumes can be encrypted only after `nacre upgrade finish`".into()),
+        }
+    }
+
     pub(super) async fn note_encrypted(&self, id: &str, header_bytes: u64) -> Result<()> {
+        self.check_level().await?;
         let found = self.locate(id).await?;
         let change = found.pool.change_image_metadata(&found.image.name, |metadata| {
             metadata.insert(HEADER.into(), header_bytes.to_string());
@@ -81,19 +90,7 @@ impl Catalogue {
         }
         match asked.map(String::as_str) {
             None => Ok(0),
-            Some("true")
-                if self
-                    .cluster
-                    .latest_osdmap()
-                    .await
-                    .map_err(refusal)?
-                    .has(Feature::ImageManagement) =>
-            {
-                Ok(LUKS_HEADER_BYTES)
-            }
-            Some("true") => {
-                invalid("volumes can be encrypted only after `nacre upgrade finish`".into())
-            }
+            Some("true") => self.check_level().await.map(|()| LUKS_HEADER_BYTES),
             Some(other) => invalid(format!("encrypted must be \"true\" or absent, not {other:?}")),
         }
     }

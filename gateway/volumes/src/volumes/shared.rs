@@ -73,7 +73,7 @@ impl SharedVolumes<'_> {
     }
 
     /// The subvolume of a volume. `NotFound` once it has been removed.
-    async fn locate(self, id: &str) -> Result<Subvolume> {
+    pub(super) async fn locate(self, id: &str) -> Result<Subvolume> {
         let handle = Handle::parse(id, &self.cluster.fsid())?;
         if handle.snapshot.is_some() {
             return invalid(format!("{id} is a snapshot, not a volume: create a volume from it"));

@@ -24,6 +24,9 @@ const SIZE: Field = field("size", "Size", "Such as 500M, 20G or 2T", Required);
 const IMAGE: Field = field("image", "Image", "POOL/IMAGE", Required);
 const SNAPSHOT: Field = field("snapshot", "Snapshot", "POOL/IMAGE@SNAPSHOT", Required);
 const JOB: Field = field("job", "Job", "Such as backup/nightly", Required);
+const LIMITED: Field =
+    field("kind", "Limit of", "", Choice(&["image", "subvolume", "bucket", "pool", "id"]));
+const PATH: Field = field("name", "Name", "POOL/IMAGE, FS/SUBVOLUME, BUCKET or POOL", Required);
 const PG: Field = field("pg", "PG", "Such as 1.0", Required);
 const ENTITY: Field = field("entity", "Entity", "Such as client.web", Required);
 
@@ -103,6 +106,19 @@ actions! {
             field("pgs", "PGs", "Leave empty, and it grows automatically", Optional),
             field("erasure", "Erasure coding", "Such as 4+2. Leave empty for replicas", Optional),
         ];
+    QOS_SET "qos-set" "pools" MonAll PLAIN "Set limit"
+        "It holds for all clients together. An empty field stays as it is, and 'none' clears it."
+        "qos set --{kind}={name} --iops={iops} --bandwidth={bandwidth} --burst={burst}"
+        [
+            LIMITED,
+            PATH,
+            field("iops", "IOPS", "Such as 500", Optional),
+            field("bandwidth", "Bytes per second", "Such as 100M", Optional),
+            field("burst", "Burst", "For how long unused rate is saved, such as 30s", Optional),
+        ];
+    QOS_RM "qos-rm" "pools" MonAll PLAIN "Remove limit"
+        "Its clients get their fair share of the cluster again."
+        "qos rm --{kind}={name}" [LIMITED, PATH];
     POOL_SET "pool-set" "pools" MonWrite PLAIN "Change pool setting"
         "Changing the size, which is the number of replicas, copies or deletes replicas."
         "pool set {pool} {key} {value}"

@@ -85,11 +85,13 @@ pub async fn list(view: &View<'_>) -> Page {
         "Full",
         ">Actions",
     ];
+    let limits = super::limits::all(view).await;
     let body = html! {
         .toolbar { (search(&view.query, "Pool name")) }
         .card {
             (df.note()) @if view.osdmap.is_some() { (table("pools", &headings, rows)) (pager) }
         }
+        (limits)
     };
     let (title, command) = ("Pools".into(), "nacre df".into());
     let buttons = view.button("Create pool", &POOL_CREATE, &[]);

@@ -137,7 +137,13 @@ impl Catalogue {
                 wanted.name
             ));
         }
-        if shared { self.shared().create(&wanted).await } else { self.create(wanted).await }
+        let limits = self.limits_in(&wanted.changeable).await?;
+        let whole = limits.unwrap_or_default().map(|value| value.or(Some(0)));
+        nacre_admin::qos::Set::default().to(whole).check().or_else(invalid)?;
+        let volume =
+            if shared { self.shared().create(&wanted).await } else { self.create(wanted).await }?;
+        self.set_limits(&volume.id, limits).await?;
+        Ok(volume)
     }
 }
 
