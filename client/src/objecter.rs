@@ -296,11 +296,8 @@ impl Objecter {
                 self.queue.pop_front();
                 continue;
             };
-            let fits = self.inflight_ops < self.config.inflight_ops_max
-                && self.inflight_bytes + call.bytes
-                    <= self.config.inflight_bytes_max
-                        + self.limited.room(self.config.inflight_bytes_max);
-            if !fits && self.inflight_ops > 0 {
+            let used = (self.inflight_ops + 1, self.inflight_bytes + call.bytes);
+            if !self.limited.fits(&self.config, used) && self.inflight_ops > 0 {
                 return;
             }
             self.queue.pop_front();
@@ -649,7 +646,7 @@ impl Machine for Objecter {
             (self.inflight_ops, self.inflight_bytes),
             "what is on the wire is counted"
         );
-        assert!(ops <= self.config.inflight_ops_max.max(1), "what is on the wire is bounded");
+        assert!(ops <= self.limited.ops_max(&self.config), "what is on the wire is bounded");
         for (seq, call) in &self.calls {
             if let (Ask::Object { object, .. }, Some(_)) = (&call.ask, &call.footprint) {
                 assert!(

@@ -90,7 +90,7 @@ codes! {
     KEY_ROTATION_UNFINISHED Warning "operations/keys.md#replace-the-ca"
         "A key has a successor, and the old one is still valid"
         "A leaked key keeps working"
-        "finish the rotation with the command that `nacre health detail` shows";
+        "run the listed command, which says who still uses the old key";
     LIMIT_NEAR_FULL Warning "reference/limits.md"
         "The number of entities, pools, subvolumes or snapshots is at 80 % of a limit"
         "At the limit, no more can be created"

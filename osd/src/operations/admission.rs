@@ -7,6 +7,11 @@ use nacre_store::ObjectStore;
 use nacre_types::wording::Phrase;
 use nacre_types::{Needs, RequestId};
 use nacre_wire::ErrorCode;
+use std::time::Duration;
+
+/// Half of what one entity can hold of an OSD's memory.
+const BACKLOG_BYTES_MAX: u64 = 256 << 20;
+const LONG_WAIT: Duration = Duration::from_secs(1);
 
 impl ClientOp {
     pub(super) fn for_qos<'a>(&'a self, store: &'a dyn ObjectStore) -> Option<Request<'a>> {
@@ -38,13 +43,27 @@ impl Pg {
         wait
     }
 
+    /// Why a request gets no place: one credential serves many volumes or buckets, so those with
+    /// a backlog must leave it some memory.
+    pub(super) fn limit_refusal(&self, ctx: &PgContext<'_>, op: &ClientOp) -> Option<String> {
+        let (limits, memory) = (&ctx.shared.qos.limits, &ctx.shared.queued);
+        if limits.is_empty() || memory.of(&op.request.client.entity) < BACKLOG_BYTES_MAX {
+            return None;
+        }
+        Some(format!("{}{}", Phrase::Limit, limits.backlogged(ctx.now, &op.for_qos(ctx.store)?)?))
+    }
+
     /// Tells a client that its request will wait long for a limit, so that it does not give up.
     pub(crate) fn announce_limit(&self, ctx: &mut PgContext<'_>, request: RequestId) {
         let limits = &ctx.shared.qos.limits;
         if !limits.is_empty()
             && let Some(op) = self.pipeline.id_of(request).and_then(|id| self.pipeline.get(id))
             && self.is_limited(op)
-            && let Some(name) = op.for_qos(ctx.store).and_then(|it| limits.backlogged(ctx.now, &it))
+            && let Some(name) = op.for_qos(ctx.store).and_then(|it| {
+                limits
+                    .backlogged(ctx.now, &it)
+                    .or_else(|| limits.cause(&it, op.received + LONG_WAIT))
+            })
         {
             let text = format!("{}{name}", Phrase::Limit);
             self.refuse(ctx, op, ErrorCode::TryAgain, &text);

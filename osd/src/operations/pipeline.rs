@@ -59,6 +59,9 @@ impl Pg {
             let text = format!("PG {} has {} requests waiting", self.id, self.pipeline.len());
             return self.refuse(ctx, &op, ErrorCode::TryAgain, &text);
         }
+        if let Some(text) = self.limit_refusal(ctx, &op) {
+            return self.refuse(ctx, &op, ErrorCode::TryAgain, &text);
+        }
         if !ctx.shared.queued.take(&op.request.client.entity, op.weight) {
             let text = format!(
                 "requests of {} that wait take their share of {}'s memory",

@@ -18,6 +18,8 @@ const QUIET_REQUESTS_MAX: u32 = 2;
 const PRESENT_FOR: Duration = Duration::from_millis(500);
 /// The others are held back for this long after a quiet tenant's request.
 const SHIELDED_FOR: Duration = Duration::from_millis(100);
+/// At a quiet depth of 0, a request starts after so many quiet ones, or after this time.
+const STRICT_TURN: (u32, Duration) = (2, Duration::from_millis(20));
 /// A request that takes longer gives up its place, so that a stuck PG does not stop the others.
 const STUCK_AFTER: Duration = Duration::from_millis(100);
 /// So many bytes cost a tenant as much as one more request.
@@ -48,6 +50,8 @@ pub(crate) struct Shares {
     /// A tenant that is steadily quiet, and until when it is shielded.
     quiet: (u64, Instant),
     depth: Depth,
+    /// The quiet requests since the last other one, and when that has started.
+    turn: (u32, Instant),
     queue: FairQueue,
     /// When each has started, and its places. Those of quiet tenants take none.
     running: BTreeMap<Slot, (Instant, u64)>,
@@ -69,6 +73,7 @@ impl Default for Shares {
             queue,
             running,
             places: 0,
+            turn: (0, Instant::ZERO),
             depth: Depth::default(),
             started: 0,
         }
@@ -88,8 +93,11 @@ impl Shares {
 
     fn has_room(&self, now: Instant) -> bool {
         let [shared, quiet] = self.depths;
-        let depth =
-            if now < self.quiet.1 { (quiet + self.depth.extra()).min(shared) } else { shared };
+        let depth = match quiet {
+            _ if now >= self.quiet.1 => shared,
+            0 => u64::from(self.turn.0 >= STRICT_TURN.0 || now >= self.turn.1 + STRICT_TURN.1),
+            _ => (quiet + self.depth.extra()).min(shared),
+        };
         self.places < depth || now >= self.shared_until || self.is_off()
     }
 
@@ -138,6 +146,8 @@ impl Shares {
     fn start(&mut self, now: Instant, places: u64) -> Slot {
         self.places += places;
         self.started += 1;
+        self.turn =
+            if places == 0 { (self.turn.0.saturating_add(1), self.turn.1) } else { (0, now) };
         self.running.insert(self.started, (now, places));
         self.started
     }
@@ -176,6 +186,9 @@ impl Shares {
     pub(super) fn next_deadline(&self) -> Instant {
         if self.queue.is_empty() {
             return Instant::MAX;
+        }
+        if self.depths[1] == 0 && self.places == 0 {
+            return self.turn.1 + STRICT_TURN.1;
         }
         self.running.first_key_value().map_or(self.last.1, |(_, (since, _))| *since + STUCK_AFTER)
     }
