@@ -499,6 +499,10 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     nullable: true
                     type: array
+                  encrypted:
+                    description: Encrypt the disks of new OSDs with LUKS2.
+                    nullable: true
+                    type: boolean
                   nodes:
                     description: Nodes to use. A node's own disk selection replaces the general one.
                     items:

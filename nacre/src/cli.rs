@@ -53,8 +53,9 @@ enum Command {
     Join(host::JoinArgs),
     /// Rebuild a monitor after all monitors are lost permanently.
     ///
-    /// Run it as root on a machine that had a monitor and still has an OSD. It starts the machine's
-    /// OSDs, takes the monitors' state from the copy that they keep, and takes the newest osdmap
+    /// Run it as root on a machine that had a monitor and still has an OSD, with the recovery key.
+    /// It starts the machine's OSDs,
+    /// takes the monitors' state from the copy that they keep, and takes the newest osdmap
     /// from all OSDs. Running clients and their credential files keep working.
     Recover(host::recover::RecoverArgs),
     /// Check whether this host and its disks are fit for Nacre.

@@ -52,5 +52,10 @@ pub async fn run_nacre(credentials: &Credentials, arguments: &[String]) -> io::R
     // This path still names the running program after an upgrade has replaced its file.
     let mut command = Command::new("/proc/self/exe");
     command.arg0("nacre").args(arguments).current_dir("/").kill_on_drop(true);
-    command.env_clear().env("NACRE_CLUSTER", "/proc/self/fd/0").stdin(file).output().await
+    // A job that copies a bucket may need the key server.
+    let is_passed = |name: &[u8]| name.starts_with(b"VAULT_") || name.starts_with(b"BAO_");
+    command
+        .env_clear()
+        .envs(std::env::vars_os().filter(|(name, _)| is_passed(name.as_encoded_bytes())));
+    command.env("NACRE_CLUSTER", "/proc/self/fd/0").stdin(file).output().await
 }

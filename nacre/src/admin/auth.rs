@@ -42,7 +42,10 @@ pub enum AuthCommand {
     /// Replace an entity's credentials while its clients run.
     ///
     /// Its present files stay valid until --finish. Repeat the command to see who still uses them.
-    #[command(after_help = examples!("nacre auth rotate client.web -o web.nacre", "nacre auth rotate client.web --finish"))]
+    #[command(after_help = examples!(
+        "nacre auth rotate client.web -o web.nacre",
+        "nacre auth rotate client.web --finish",
+    ))]
     Rotate(nacre_host::rotation::CredentialArgs),
     /// Remove an entity, which revokes its credential files.
     ///

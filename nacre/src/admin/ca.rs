@@ -43,7 +43,10 @@ async fn reseal_all(cluster: Cluster) -> anyhow::Result<()> {
             anyhow::Ok(())
         };
         if let Err(error) = reseal.await {
-            failures.push(format!("pool '{name}' keeps its old S3 keys until `nacre s3 reseal --pool {name}`: {error:#}"));
+            failures.push(format!(
+                "pool '{name}' keeps its old S3 keys until \
+                 `nacre s3 reseal --pool {name}`: {error:#}"
+            ));
         }
     }
     anyhow::ensure!(failures.is_empty(), failures.join("\n"));

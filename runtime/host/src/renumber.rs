@@ -82,7 +82,7 @@ pub fn run(context: &Context, args: &RenumberArgs) -> anyhow::Result<()> {
             files.extend(unlocker.exists().then_some(unlocker));
             if let Err(error) = nacre_keys::unlock::unlock(&dir) {
                 eprintln!("{error:#}");
-                locked.push(daemon);
+                locked.extend(nacre_keys::unlock::awaits_monitors(&error).then_some(daemon));
                 continue;
             }
             match mount_osd(&dir) {

@@ -103,7 +103,8 @@ pub fn give_passphrase(dir: &Path, passphrase: &str) -> Result<()> {
     let (key, (_dir, socket)) = (derive(passphrase, salt)?, socket_in(dir)?);
     ensure!(seal.private_key(&Cipher::new(&key)).is_some(), "the passphrase is wrong");
     let stream = UnixStream::connect(socket).ok();
-    let idle = "the passphrase is right, but the monitor does not wait for it: it is stopped, or unlocked already";
+    let idle = "the passphrase is right, but the monitor does not wait for it: \
+                it is stopped, or unlocked already";
     Ok(stream.context(idle)?.write_all(&key)?)
 }
 

@@ -49,14 +49,15 @@ pub(crate) fn derive(passphrase: &str, salt: &str) -> Result<[u8; 32]> {
     derived.map(|()| key).context("cannot derive a key from the passphrase")
 }
 
-/// The key is bound to no PCR: a firmware update would otherwise lock out all monitors in turn.
+/// The key is bound to a PCR that no boot changes: a firmware update would otherwise lock out all
+/// monitors in turn. systemd 252 cannot decrypt a key that is bound to none.
 fn systemd_creds(verb: &str, device: &str, input: &str) -> Result<String> {
     let input = MemoryFile::new(input)?;
     let output = system_program("systemd-creds")
         .args([
             "--name=nacre-mon",
             "--with-key=tpm2",
-            "--tpm2-pcrs=",
+            "--tpm2-pcrs=23",
             &format!("--tpm2-device={device}"),
         ])
         .args([verb, &input.path(), "-"])

@@ -107,7 +107,7 @@ impl Credentials {
         file.content.clone()
     }
 
-    /// Adopts the credential that `nacre auth rotate` has put into a writable file.
+    /// Adopts the credential that a rotation or another process has put into a writable file.
     pub(crate) fn look_for_successor(&self) {
         let mut all = followed();
         let is_due = |one: &Followed| {
@@ -119,9 +119,7 @@ impl Credentials {
             && let Ok(new) = Credentials::load(&one.path)
             && new.entity == self.entity
             && new.continues(self)
-            && new.key_pem != self.key_pem
-            && new.issuing_ca() >= self.issuing_ca()
-            && new.issue_number() > self.issue_number()
+            && (new.issuing_ca(), new.issue_number()) > (self.issuing_ca(), self.issue_number())
         {
             (one.renewed, one.is_replaced) = (Some(new), true);
         }

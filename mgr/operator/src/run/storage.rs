@@ -42,7 +42,12 @@ impl Report {
         let is_plain = |id: u32| self.keys.disks.iter().all(|disk| disk.osd != id);
         let count =
             self.storage.osds.iter().filter(|(id, osd)| osd.is_up && is_plain(**id)).count();
-        (count > 0).then(|| format!("spec.storage.encrypted: {count} of the OSDs are older and stay plain until you replace them"))
+        (count > 0).then(|| {
+            format!(
+                "spec.storage.encrypted: {count} of the OSDs are older \
+                 and stay plain until you replace them"
+            )
+        })
     }
 }
 
