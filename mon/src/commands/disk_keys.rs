@@ -4,7 +4,7 @@ use super::{Context, Done, Failure, auth, host, upgrade};
 use crate::draft::Draft;
 use crate::recovery::{RecoveryKey, derive_hex};
 use crate::service::Service;
-use crate::service::keys::{CONFIRMED, DISKS, split_pem};
+use crate::service::keys::{CONFIRMED, DESTROYED, DISKS, split_pem};
 use nacre_admin::auth::Issued;
 use nacre_admin::keys::{Disk, DiskKeys, GetDiskKeys, RotateDiskKeys, disk_id, unlocker};
 use nacre_maps::{Access, AuthEntry};
@@ -83,10 +83,17 @@ pub(super) fn get(
     let (disk, passphrases) = (&place.disk, state.key(&place.record(DISKS)).split_whitespace());
     let wrap = |one| keys.iter().map(move |key| key.wrap_disk_key(disk, one));
     let unwrap = |one: &String| keys.iter().find_map(|key| key.unwrap_disk_key(disk, one));
+    // Whoever adds an OSD chooses its UUID, and could take that of a disk which it has found.
+    let is_own = || {
+        state.key(&format!("{DESTROYED}{disk}")).is_empty()
+            && state.osdmap.osds().all(|(id, info)| id == osd || disk_id(&info.uuid) != *disk)
+    };
+    let wrapped: Vec<String> = passphrases.clone().flat_map(wrap).collect();
+    let header = if asked.wrapped != wrapped && is_own() { &asked.wrapped[..] } else { &[] };
     Ok(DiskKeys {
-        wrapped: passphrases.clone().flat_map(wrap).collect(),
+        wrapped,
         passphrases: passphrases.map(String::from).collect(),
-        unwrapped: asked.wrapped.iter().take(WRAPPED_MAX).filter_map(unwrap).collect(),
+        unwrapped: header.iter().take(WRAPPED_MAX).filter_map(unwrap).collect(),
         unconfirmed: place.unconfirmed(state),
     })
 }
@@ -176,6 +183,7 @@ pub(crate) fn forget_removed(draft: &mut Draft<'_>) {
         if draft.osd(place.osd).is_none_or(|info| disk_id(&info.uuid) != disk) {
             draft.set_key(&place.record(DISKS), "");
             draft.set_key(&place.record(CONFIRMED), "");
+            draft.set_key(&format!("{DESTROYED}{disk}"), "1");
             draft.set_auth(unlocker(place.osd, disk), None);
         }
     }

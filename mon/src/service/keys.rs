@@ -15,6 +15,8 @@ pub(crate) const S3_SECRETS: &str = "s3";
 pub(crate) const DISKS: &str = "disk/";
 /// By `OSD/DISK_ID`, the tag of the keys that the disk's header was last reported to have.
 pub(crate) const CONFIRMED: &str = "confirmed/";
+/// By a disk's ID: its OSD was removed, so its header is never decrypted again.
+pub(crate) const DESTROYED: &str = "destroyed/";
 
 /// The first PEM block of a text, and the rest if there is another.
 pub(crate) fn split_pem(text: &str) -> (&str, Option<&str>) {
