@@ -1,6 +1,6 @@
 //! Clusters of real processes that gain and lose hosts and disks.
 
-mod clients;
+pub mod clients;
 mod disks;
 mod hosts;
 mod manual;

@@ -4,7 +4,7 @@ mod certificates;
 mod credentials;
 mod disks;
 mod health;
-mod interrupted;
+pub mod interrupted;
 mod machines;
 mod messages;
 mod monitors;

@@ -1,6 +1,7 @@
 //! Disks that hold their OSD's index and keys: moved, copied, converted, filled and cut off.
 
 mod converting;
+mod encrypted;
 mod full;
 mod growing;
 mod moving;

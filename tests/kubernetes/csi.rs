@@ -8,6 +8,7 @@ mod docker;
 mod encryption;
 mod formatting;
 mod kubelet;
+mod limits;
 mod publishing;
 mod restarts;
 mod rook;

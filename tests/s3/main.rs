@@ -257,6 +257,11 @@ fn objects_are_encrypted_under_managed_or_customer_keys() -> anyhow::Result<()> 
 }
 
 #[test]
+fn secrets_stay_off_the_disks_and_can_be_replaced() -> anyhow::Result<()> {
+    with_own_gateways("keys")
+}
+
+#[test]
 fn encrypted_objects_outlast_the_loss_of_all_monitors() -> anyhow::Result<()> {
     with_own_gateways("recovery")
 }

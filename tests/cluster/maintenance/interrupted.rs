@@ -63,10 +63,11 @@ fn a_recovery_that_is_killed_leaves_no_monitor_or_a_whole_one() -> Result<()> {
     let _alone = alone();
     let mut machines = installed("127.0.23")?;
     let killer = killer(&machines.path(""))?;
-    wait_for("the key", TIMEOUT, || Ok(machines.path("h1/osd.0/recovery.key").exists()))?;
+    wait_for("the copy", TIMEOUT, || Ok(machines.path("h1/osd.0/recovery").exists()))?;
+    machines.types("1", "cp h1/mon.h1/recovery.key saved")?;
     machines
         .types("1", "for h in 1 2 3; do nacre host stop mon.h$h --dir h$h; done; rm -r h?/mon.*")?;
-    let recover = "bin1/installed recover --from-osds --dir h1 --yes-i-really-mean-it";
+    let recover = "bin1/installed recover --from-osds --key saved --dir h1 --yes-i-really-mean-it";
     let mut step = 0;
     while !machines.path("h1/mon.h1").exists() {
         step += 1;

@@ -29,11 +29,7 @@ fn a_monitor_is_rebuilt_from_the_osds_and_clients_go_on() -> Result<()> {
     cluster.dev("stop", "osd.0")?;
     let _ = fs::remove_file(cluster.dir().join("osd.0/recovery"));
     cluster.dev("start", "osd.0")?;
-    wait_for("the copy and its key", TIMEOUT, || {
-        Ok(["recovery", "recovery.key"]
-            .iter()
-            .all(|file| cluster.dir().join("osd.0").join(file).exists()))
-    })?;
+    wait_for("the copy", TIMEOUT, || Ok(cluster.dir().join("osd.0/recovery").exists()))?;
     // These are only in the osdmap.
     typed("pool create late --pg-num 4")?;
     typed("image import /etc/passwd late/disk")?;
@@ -59,13 +55,11 @@ fn a_monitor_is_rebuilt_from_the_osds_and_clients_go_on() -> Result<()> {
 
     // A machine whose OSD was down at the end: its copy may lack revocations.
     fs::create_dir_all(cluster.path("stale/osd-gone"))?;
-    for file in ["recovery", "recovery.key"] {
-        fs::copy(
-            cluster.dir().join("osd.0").join(file),
-            cluster.path("stale/osd-gone").join(file),
-        )?;
-    }
-    refused("recover --from-osds --dir stale --yes-i-really-mean-it", &["--accept-old-copy"])?;
+    fs::copy(cluster.dir().join("osd.0/recovery"), cluster.path("stale/osd-gone/recovery"))?;
+    refused(
+        "recover --from-osds --key saved --dir stale --yes-i-really-mean-it",
+        &["--accept-old-copy"],
+    )?;
     // An emptied directory is no obstacle.
     fs::create_dir(cluster.dir().join("mon.b"))?;
     typed(&really)?;
@@ -86,13 +80,13 @@ fn a_monitor_is_rebuilt_from_the_osds_and_clients_go_on() -> Result<()> {
 fn recovery_on_all_machines_at_once_makes_one_monitor() -> Result<()> {
     let _alone = alone();
     let mut machines = installed("127.0.22")?;
-    let keys =
-        ["h1/osd.0", "h2/osd.1", "h3/osd.2"].map(|dir| machines.path(dir).join("recovery.key"));
-    wait_for("the keys", TIMEOUT, || Ok(keys.iter().all(|key| key.exists())))?;
+    let copies =
+        ["h1/osd.0", "h2/osd.1", "h3/osd.2"].map(|dir| machines.path(dir).join("recovery"));
+    wait_for("the copies", TIMEOUT, || Ok(copies.iter().all(|copy| copy.exists())))?;
     let hosts = ["1", "2", "3"];
     hosts.iter().try_for_each(|host| machines.power_off(host))?;
-    machines.types("1", "rm -r h?/mon.*")?;
-    let recover = |host| format!("nacre recover --from-osds --dir h{host}");
+    machines.types("1", "cp h1/mon.h1/recovery.key saved; rm -r h?/mon.*")?;
+    let recover = |host| format!("nacre recover --from-osds --key saved --dir h{host}");
     // A machine that lacks its OSD's address. With another one, the OSD would never be found.
     machines.types("3", "sed -i.old s/127.0.22.3/192.0.2.3/ h3/osd.2/settings.toml")?;
     says(&fails(&mut machines.shell("3", &recover("3")))?, &["lacks its address 192.0.2.3"])?;

@@ -6,6 +6,12 @@ from stores import Side, TwoStores, tags
 
 
 class OldGateway(TwoStores):
+    @classmethod
+    def setUpClass(cls):
+        # As in an upgraded cluster, the earlier release is the pool's first user.
+        with serve(program=os.environ["NACRE_OLD"]):
+            super().setUpClass()
+
     def test_its_changes_are_replicated(self):
         here, there = self.here, self.there
         gateway = self.enterContext(serve("--workers", "1", program=os.environ["NACRE_OLD"]))

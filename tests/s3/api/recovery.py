@@ -23,11 +23,13 @@ class Recovery(unittest.TestCase):
                 s3.put_object(Bucket="bucket", Key=name, Body=content, **mode)
 
         cluster = Path(os.environ["NACRE_CLUSTER"]).parent
-        files = [cluster / "osd.0" / name for name in ("recovery", "recovery.key")]
+        files = [cluster / "osd.0/recovery", cluster / "mon.a/recovery.key"]
         wait_for("the copy and its key", lambda: all(file.exists() for file in files))
         output("dev", "kill", "mon.a", "--dir", str(cluster))
+        shutil.copy(files[1], "saved")
         shutil.rmtree(cluster / "mon.a")
-        output("recover", "--from-osds", "--dir", str(cluster), "--yes-i-really-mean-it")
+        output("recover", "--from-osds", "--dir", str(cluster), "--key", "saved",
+               "--yes-i-really-mean-it")
 
         with serve() as gateway:
             for name, mode in MODES.items():

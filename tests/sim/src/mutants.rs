@@ -10,6 +10,7 @@ mod last_write;
 mod moved_clones;
 mod open_image;
 mod probes;
+mod qos;
 mod returning_pg;
 
 use crate::network::Conditions;
@@ -120,6 +121,7 @@ pub fn is_evidence(bug: Mutant, caught: &Caught) -> bool {
 fn checker_of(failure: &str) -> &'static str {
     let signs = [
         ("restores: ", "restores"),
+        ("qos: ", "qos"),
         ("shards: ", "shards"),
         ("ranges: ", "ranges"),
         ("partitions: ", "partitions"),
@@ -182,6 +184,8 @@ enum Way {
 fn way(bug: Mutant) -> Way {
     match bug {
         Mutant::LeaseIgnored => Way::Scenario(include_str!("../../scenarios/f20-stale-read.txt")),
+        Mutant::LimitPerOsd | Mutant::LimitAwaitsDead => Way::Probe(qos::limit_holds),
+        Mutant::SharesIgnored => Way::Probe(qos::tenants_take_turns),
         Mutant::UnseenShown => {
             Way::Scenario(include_str!("../../scenarios/f20-shown-before-it-is-everywhere.txt"))
         }

@@ -195,6 +195,9 @@ const QUICK: &[&str] = &[
     "stripes-not-inherited",
     "coded-extents-omitted",
     "lost-shard-unnoticed",
+    "limit-per-osd",
+    "limit-awaits-dead",
+    "shares-ignored",
 ];
 
 /// Defines one test for each share of `QUICK`, so that the shares run in parallel.

@@ -73,8 +73,9 @@ fn an_osd_survives_kills_and_renames_and_formats_only_once() -> Result<()> {
     first.wait_ready()?;
     std::fs::write(node.path("sample"), noise(1, 1 << 20))?;
     node.sh("nacre pool create p --pg-num 8 --size 1; nacre object put p/o sample")?;
-    let key = first.inside("run.2/osd/recovery.key");
-    wait_for("the recovery key to reach the disk", TIMEOUT, || Ok(key.exists()))?;
+    let copy = first.inside("run.2/osd/recovery");
+    wait_for("the monitors' state to reach the disk", TIMEOUT, || Ok(copy.exists()))?;
+    assert!(!copy.with_extension("key").exists());
 
     let second = node.osd("disk", 3)?;
     second.wait_log("in use")?;
@@ -123,4 +124,37 @@ fn only_the_stopped_daemons_of_the_named_cluster_are_destroyed() -> Result<()> {
     assert_eq!(node.sh(keys)?.trim(), "0");
     assert_eq!(node.sh("ls data; head -c 8 taken")?.trim(), "lock\nnotes\nprecious");
     Ok(())
+}
+
+mod encrypted {
+    use super::*;
+
+    #[test]
+    fn a_pod_formats_unlocks_and_destroys_its_disk() -> Result<()> {
+        let _alone = nacre_tests::cluster::alone();
+        let Some(node) = Node::new("127.0.94")? else { return Ok(()) };
+        let (disk, mon) = (node.plug("disk", 40)?, node.bootstrap()?);
+        node.register_osd()?;
+        let start = || node.osd("disk --encrypt", 2);
+        if !crate::whole_disks::encrypted::has_device_mapper() {
+            return start()?.wait_log("cannot encrypt disks").map(drop);
+        }
+        node.sh("major=$(awk '/device-mapper/ { print $1 }' /proc/devices); cp -a /dev/random dev
+            for minor in $(seq 0 15); do mknod dev/dm-$minor b $major $minor; done")?;
+        let first = start()?;
+        first.wait_ready()?;
+        node.sh("nacre pool create p --pg-num 4 --size 1; nacre object put p/o /etc/passwd")?;
+        first.stop()?;
+        let name = disk.path().file_name().unwrap().display();
+        let lock = format!("cryptsetup close $(cat /sys/block/{name}/holders/*/dm/name)");
+        wait_for("the disk to be locked", TIMEOUT, || node.sh(&lock).map(|_| true))?;
+        let second = start()?;
+        node.sh("nacre object get p/o - | cmp - /etc/passwd")?;
+        node.agent(3, "")?.wait_report(|report| state(report, "disk")["Osd"]["ready"] == true)?;
+        second.stop()?;
+        mon.stop()?;
+        node.agent(4, &format!("--destroy {FSID}"))?
+            .wait_report(|report| state(report, "disk") == "Blank")
+            .map(drop)
+    }
 }

@@ -121,7 +121,7 @@ impl Node {
     }
 
     /// The disks of tests that run at the same time must have different ones.
-    fn uuid(&self) -> String {
+    pub fn uuid(&self) -> String {
         format!("{}-{}", self.subnet.replace('.', "-"), std::process::id())
     }
 

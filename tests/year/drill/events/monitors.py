@@ -8,6 +8,7 @@ from .hosts import replace_host
 from .scene import Scene, word
 
 RECOVER = "nacre recover --from-osds"
+WITH_KEY = f"{RECOVER} --key FILE"
 RECOVERY_LIMIT_S = 60
 
 
@@ -44,15 +45,18 @@ def lose_all_monitors(scene: Scene) -> None:
     """All three monitors are lost for good. What they knew comes back from the OSDs."""
     scene.clients_go_on = False
     lost = scene.site.having("mon")
+    key = "/var/lib/nacre/saved.key"
     for host in lost:
+        host.run(f"cp /var/lib/nacre/mon.{host.name}/recovery.key {key}")
         scene.destroy_monitor(host)
     scene.observe("CRITICAL")
     began = time.monotonic()
     host = scene.random.choice([host for host in lost if host.disks])
-    result = scene.operator.attempt(host, RECOVER)
+    result = scene.operator.attempt(host, WITH_KEY, FILE=key)
     # Only one monitor may be rebuilt. The other hosts say which.
     if named := re.search(rf"run `{RECOVER}` on the machine of mon\.(\w+)", result.text):
-        result = scene.operator.attempt(next(h for h in lost if h.name == named[1]), RECOVER)
+        host = next(h for h in lost if h.name == named[1])
+        result = scene.operator.attempt(host, WITH_KEY, FILE=key)
     result.check()
     took_s = time.monotonic() - began
     say(f"the recovery took {took_s:.0f} s")
