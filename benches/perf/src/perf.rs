@@ -19,6 +19,7 @@ mod meter;
 mod metrics;
 mod monitors;
 mod peers;
+mod qos;
 mod recovery;
 mod side;
 mod split;
@@ -51,6 +52,8 @@ usage:
       how long a clone of 100 GiB takes, and the first write to each of its objects
   cargo xtask perf recovery [--seconds S] [--size 1G] [--peer DIR/ceph.conf]
       how fast a member that was away, and one that is new, is filled, and how a client fares meanwhile
+  cargo xtask perf qos      [--seconds S] [--size 1G] [--rounds N]
+      how exactly limits hold, a quiet tenant beside a busy one here and on Ceph, and the cost of QoS
   cargo xtask perf split    [--seconds S]
       the slowest write while a pool grows from 8 to 256 PGs, and without a split
   cargo xtask perf movement [--seconds S] [--size 1G]
@@ -160,6 +163,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         "clones" => clones::run(&args),
         "dashboard" => dashboard::run(&args),
         "metrics" => metrics::run(&args),
+        "qos" => qos::measure(&args),
         "split" => split::run(&args),
         "startup" => startup::run(&args),
         "subvolumes" => subvolumes::measure(&args),

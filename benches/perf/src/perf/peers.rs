@@ -12,7 +12,7 @@ mod options;
 mod report;
 mod results;
 mod systems;
-mod usage;
+pub mod usage;
 
 use super::side::{Load, Sample};
 use anyhow::{Context as _, ensure};

@@ -194,8 +194,18 @@ impl Side for Ceph {
 }
 
 /// Runs a load with a `nacre` whose cluster is set.
-pub fn run_image_bench(mut nacre: Command, load: &Load, seconds: f64) -> anyhow::Result<Sample> {
-    nacre.args(["image", "bench", IMAGE, "--json", "--rw", load.rw]);
+pub fn run_image_bench(nacre: Command, load: &Load, seconds: f64) -> anyhow::Result<Sample> {
+    bench_image(nacre, IMAGE, load, seconds)
+}
+
+/// The same on another image.
+pub fn bench_image(
+    mut nacre: Command,
+    image: &str,
+    load: &Load,
+    seconds: f64,
+) -> anyhow::Result<Sample> {
+    nacre.args(["image", "bench", image, "--json", "--rw", load.rw]);
     nacre.arg(format!("--bs={}", load.block)).arg(format!("--qd={}", load.depth));
     let report: Value = serde_json::from_str(&run(nacre.arg(format!("--seconds={seconds:.2}")))?)?;
     Ok(Sample {
