@@ -4,10 +4,10 @@ mod seals;
 
 use crate::growth::clients::{Clients, TIMEOUT};
 use anyhow::Result;
-use nacre_admin::keys::{CreateDiskKey, GetDiskKeys};
+use nacre_admin::keys::{BindDisk, CreateDiskKey, GetDiskKeys};
 use nacre_admin::osd;
 use nacre_runtime::driver::{block_on, connect};
-use nacre_runtime::tls::Credentials;
+use nacre_runtime::tls::{Credentials, Identity};
 use nacre_tests::cluster::{Cluster, alone, fails, says, wait_for};
 use nacre_tests::machines::Machines;
 use nacre_tests::mounts::can_mount;
@@ -136,7 +136,11 @@ fn a_new_osd_with_a_removed_disk_s_uuid_does_not_get_its_key() -> Result<()> {
         own.cluster().ask(&CreateDiskKey { secret: secret.clone() }).await?;
         let header = [get(Vec::new()).await?.wrapped, vec!["outdated".into()]].concat();
         assert_eq!(get(header.clone()).await?.unwrapped, [secret]);
+        let csr = Identity::generate()?.signing_request(&"osd.1".parse()?)?;
+        own.cluster().ask(&BindDisk { csr }).await?;
         cluster.line("osd rm osd.1 --yes-i-really-mean-it")?;
+        // The leader's next upkeep destroys the key, together with the host's credential.
+        wait_for("the key to go", TIMEOUT, || Ok(!cluster.line("auth ls")?.contains("unlock-")))?;
         let keys = get(header).await?;
         assert!(keys.passphrases.is_empty() && keys.unwrapped.is_empty());
         Ok(())

@@ -33,15 +33,18 @@ fn a_limit_binds_its_tenant_and_is_named_as_the_cause() -> Result<()> {
     cluster.line_fails("--cluster a qos set --pool vms --iops 10", &["may not"])?;
 
     // The queue is longer than the timeout.
-    let bench = "--cluster a --timeout 12 image bench vms/web --rw randwrite --bs 4096 --qd 160 --seconds 1";
-    let mut bench =
-        Process::start(cluster.command(&[]).args(bench.split(' ')), &cluster.path("log"))?;
+    let bench = "--cluster a --timeout 12 image bench vms/web --rw randwrite --qd 160 --seconds";
+    cluster.line(&format!("{bench} 1 --bs 4096"))?;
+    let mut endless = cluster.command(&[]);
+    let _load = Process::start(
+        endless.args(bench.split(' ')).args(["600", "--bs=4096"]),
+        &cluster.path("log"),
+    )?;
     for line in ["why-slow vms/web", "explain pg 1.0"] {
         wait_for(line, Duration::from_secs(60), || {
             says(&cluster.line(line)?, &["10 IOPS on image vms/web"]).map(|()| true)
         })?;
     }
-    assert!(bench.0.wait()?.success(), "{}", std::fs::read_to_string(cluster.path("log"))?);
     cluster.line("qos rm --image vms/web")?;
     assert_eq!(cluster.json(&["qos", "ls"])?, serde_json::json!([]));
     cluster.assert_no_panic()

@@ -15,6 +15,8 @@ ACTIONS = [
     ("pool-create", dict(pool="vms", size="2", pgs="2")),
     ("pool-set", dict(pool="vms", key="quota_max_bytes", value="500M")),
     ("image-create", dict(pool="vms", name="a", size="8M")),
+    ("qos-set", dict(kind="pool", name="vms", iops="500")),
+    ("qos-rm", dict(kind="pool", name="vms")),
     ("image-resize", dict(image="vms/a", size="16M")),
     ("snapshot-create", dict(image="vms/a", name="s")),
     ("snapshot-delete", dict(snapshot="vms/a@s", confirm="vms/a@s")),
