@@ -42,6 +42,26 @@ fn index(free_mib: u64) -> Option<HostState> {
 }
 
 #[test]
+fn plain_disks_and_old_keys_are_reported_until_they_are_gone() {
+    let world = &mut World::at_level(1, 1, Level::NEWEST);
+    world.elect();
+    let osds = [world.add_osd("a"), world.add_osd("b")];
+    let has = |world: &mut World, code: &str| raised(world).contains(&code.into());
+    for (osd, is_mixed) in osds.into_iter().zip([true, false]) {
+        let create = json!({"prefix": "disk-key create", "secret": "a".repeat(64)});
+        assert_eq!(world.command_as(&osd.to_string(), 0, create, &[]).message, "");
+        assert_eq!(has(world, "OSD_UNENCRYPTED"), is_mixed);
+    }
+    world.ok(
+        json!({"prefix": "auth get-or-create", "entity": "client.a", "caps": {"mon": "allow r"}}),
+    );
+    for finish in [false, true] {
+        world.ok(json!({"prefix": "auth rotate", "entity": "client.a", "finish": finish}));
+        assert_eq!(has(world, "KEY_ROTATION_UNFINISHED"), !finish);
+    }
+}
+
+#[test]
 fn what_osds_report_raises_its_codes_and_no_others() {
     type Change = fn(&mut OsdStats, &mut PgStat);
     let cases: [(&[&str], Change); 16] = [

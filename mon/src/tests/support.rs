@@ -280,7 +280,10 @@ fn the_stored_bytes_are_fixed() {
             assert_eq!(Service::decode(next.encode()).unwrap().support, next.support);
         }
     }
-    assert!(state.apply(&field(b"\x6a", b"\x7a\x00")).is_err(), "an unknown kind is not skipped");
+    assert!(
+        state.apply(&field(b"\x6a", b"\xfa\x01\x00")).is_err(),
+        "an unknown kind is not skipped"
+    );
     state.support.mutes.insert("k".into(), mute);
     assert_eq!(state.encode(), [&empty[..], &field(b"\x8a\x01", golden[3].1)].concat());
 }

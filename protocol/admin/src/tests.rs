@@ -39,7 +39,7 @@ fn errors_name_the_argument() {
         ),
         (
             r#"{"prefix": "frob"}"#,
-            "'frob' is no command of the monitors; they begin with audit, auth, balancer, config, crash, df, ",
+            "'frob' is no command of the monitors; they begin with audit, auth, balancer, ca, config, crash, df, ",
         ),
         (r#"{"prefix": "osd pool create"}"#, "the argument 'pool' is missing"),
         (r#"{"prefix": "osd pool create", "pool": 3}"#, "the argument 'pool' must be text"),
