@@ -19,7 +19,7 @@ fn site(disks: &[&str]) -> Result<Option<Site>> {
         eprintln!("skipped: this machine has no dm-crypt");
         return Ok(None);
     }
-    let site = Site::new("127.0.93", disks)?;
+    let site = Site::new("127.0.97", disks)?;
     site.iter().try_for_each(|site| fs::write(site.path("sample"), "precious".repeat(20_000)))?;
     Ok(site)
 }
@@ -65,7 +65,7 @@ impl Site {
 #[test]
 fn what_cannot_be_encrypted_is_refused() -> Result<()> {
     let _alone = alone();
-    let Some(site) = Site::new("127.0.93", &["a"])? else { return Ok(()) };
+    let Some(site) = Site::new("127.0.98", &["a"])? else { return Ok(()) };
     site.unchanged("a", || {
         site.refuses("1", "nacre init --encrypt --disk h1.disk", &["not a block device"])?;
         site.refuses("1", "nacre init --encrypt --disk $a --index-in-dir", &["--index-in-dir"])?;

@@ -87,7 +87,9 @@ fn a_disk_that_other_tools_have_written_to_is_left_alone() -> Result<()> {
 
     // The index is still mounted when the disk gets a new use.
     site.machines.power_off("2")?;
-    site.run("2", "sync -f h2/osd.0; mkswap $a")?;
+    // The kernel closes the files of a killed process's io_uring after the process has ended.
+    let is_free = || site.run("2", "sync -f h2/osd.0; mkswap $a").map(|_| true);
+    nacre_tests::cluster::wait_for("the disk to be free", crate::whole_disks::TIMEOUT, is_free)?;
     site.unchanged("a", || {
         says(&site.run("2", START)?, &["now holds swap", "status 78"])?;
         site.refuses("2", "nacre device repair $a", &["now holds swap"])?;

@@ -132,7 +132,7 @@ mod encrypted {
     #[test]
     fn a_pod_formats_unlocks_and_destroys_its_disk() -> Result<()> {
         let _alone = nacre_tests::cluster::alone();
-        let Some(node) = Node::new("127.0.94")? else { return Ok(()) };
+        let Some(node) = Node::new("127.0.96")? else { return Ok(()) };
         let (disk, mon) = (node.plug("disk", 40)?, node.bootstrap()?);
         node.register_osd()?;
         let start = || node.osd("disk --encrypt", 2);
