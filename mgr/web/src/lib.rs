@@ -12,7 +12,6 @@ mod format;
 mod guard;
 mod history;
 mod layout;
-mod openid;
 mod pages;
 mod query;
 mod runner;

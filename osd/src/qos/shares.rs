@@ -16,10 +16,8 @@ use std::time::Duration;
 const QUIET_REQUESTS_MAX: u32 = 2;
 /// A tenant is present for this long after its last request.
 const PRESENT_FOR: Duration = Duration::from_millis(500);
-/// Each request of a quiet tenant holds the others back for this long. It adds up to a maximum, which
-/// bridges the time in which its requests go to other OSDs.
+/// The others are held back for this long after a quiet tenant's request.
 const SHIELDED_FOR: Duration = Duration::from_millis(100);
-const SHIELDED_MAX: Duration = Duration::from_secs(1);
 /// At a quiet depth of 0, a request starts after so many quiet ones, or after this time.
 const STRICT_TURN: (u32, Duration) = (2, Duration::from_millis(20));
 /// A request that takes longer gives up its place, so that a stuck PG does not stop the others.
@@ -127,7 +125,7 @@ impl Shares {
         }
         tenant.seen = now;
         if now >= tenant.quiet_since + PRESENT_FOR {
-            self.quiet = (id, (self.quiet.1.max(now) + SHIELDED_FOR).min(now + SHIELDED_MAX));
+            self.quiet = (id, now + SHIELDED_FOR);
         } else if self.quiet.0 == id {
             self.quiet.1 = now;
         }

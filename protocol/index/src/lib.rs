@@ -27,7 +27,6 @@ mod call;
 mod check;
 mod condition;
 mod delete;
-mod events;
 mod expire;
 mod garbage;
 mod get;

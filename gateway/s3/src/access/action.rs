@@ -90,11 +90,6 @@ actions! {
     ReplicateObject,
     ReplicateDelete,
     ReplicateTags,
-    GetBucketNotification,
-    PutBucketNotification,
-    GetBucketWebsite,
-    PutBucketWebsite,
-    DeleteBucketWebsite,
 }
 
 impl Action {

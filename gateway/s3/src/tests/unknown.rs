@@ -20,7 +20,7 @@ fn an_unknown_operation_does_not_run_as_a_plain_one() {
             post("/bucket/report?restore", ""),
             delete("/bucket/report?annotation&annotationName=note"),
             delete("/spare?metadataConfiguration"),
-            delete("/spare?logging"),
+            delete("/spare?website"),
             get("/spare?abac"),
         ] {
             alice.refused(ask, "NotImplemented").await;
