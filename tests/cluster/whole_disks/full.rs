@@ -6,7 +6,9 @@ use nacre_tests::cluster::{alone, says, wait_for};
 use nacre_tests::mounts::Mount;
 use nacre_tests::sample::noise;
 
-const FILL: &str = "cat /dev/zero >>h1/osd.0/filler || sync -f h1/osd.0";
+/// A large write can fail as a whole and leave enough blocks for a checkpoint, so small ones follow.
+const FILL: &str =
+    "for bs in 1M 4k; do dd if=/dev/zero bs=$bs >>h1/osd.0/filler || sync -f h1/osd.0; done";
 
 fn one_osd(subnet: &str) -> Result<Option<Site>> {
     let Some(site) = Site::new(subnet, &["a"])? else { return Ok(None) };
