@@ -133,8 +133,9 @@ fn a_rotation_survives_a_power_cut_after_each_write_to_the_header() -> Result<()
     let old = site.key_of(0, "a", "h1/.osd.0.unlock")?.remove(0);
     let real = site.run("1", "command -v cryptsetup")?;
     let cut = site.path("cut");
+    // The script blocks until the OSD is killed. A stopped OSD would get SIGCONT when its parent exits.
     let script = format!(
-        "#!/bin/sh\n{} \"$@\" || exit\ncase $2 in luksAddKey|luksKillSlot|token) kill -STOP $PPID; touch {} ;; esac\n",
+        "#!/bin/sh\n{} \"$@\" || exit\ncase $2 in luksAddKey|luksKillSlot|token) touch {}; tail --pid $PPID -f /dev/null ;; esac\n",
         real.trim(),
         cut.display()
     );
