@@ -255,6 +255,7 @@ fn look_later(
             told(asked, &disk_keys::get(state, context.entity, asked)?)
         }
         LaterQuestion::GetRootKeys(asked) => told(asked, &s3::root_keys(state, &asked.pool)?),
+        LaterQuestion::S3ReportEvents(asked) => told(asked, &()),
         LaterQuestion::RemoteLs(asked) => told(asked, &job::remotes(state)),
         LaterQuestion::RemoteGet(asked) => told(asked, &job::remote(state, context, &asked.id)?),
         _ => Err(Failure::invalid(format!(

@@ -28,3 +28,11 @@ fn browser() -> Result<()> {
     }
     run_module("test_browser")
 }
+
+#[test]
+fn console() -> Result<()> {
+    if !installed("chromium") || !installed("chromedriver") {
+        return Ok(());
+    }
+    run_module("test_console")
+}

@@ -228,9 +228,14 @@ fn every_line_of_the_page_works() -> anyhow::Result<()> {
     let free = format!("127.0.0.1:{}", free_port()?);
     let said = type_page(
         &cluster,
-        &include_str!("../../docs/guide/s3.md").replace("127.0.0.1:7481", &free),
+        &[include_str!("../../docs/guide/s3.md"), include_str!("../../docs/guide/s3-users.md")]
+            .concat()
+            .replace("127.0.0.1:7481", &free),
     )?;
-    says(&said, &["100 README.md", "X-Amz-Signature", "remove_bucket: photos"])
+    says(
+        &said,
+        &["100 README.md", "X-Amz-Signature", "remove_bucket: photos", "allowed by statement 1"],
+    )
 }
 
 /// Runs a module of `s3/`, whose tests start their own gateways and create their own accounts.
@@ -284,4 +289,19 @@ fn a_gateway_serves_tls_logs_requests_and_reports_its_health() -> anyhow::Result
 #[test]
 fn caches_hide_no_change_and_reveal_no_encrypted_content() -> anyhow::Result<()> {
     with_own_gateways("caches")
+}
+
+#[test]
+fn users_and_roles_have_only_the_rights_of_their_policies() -> anyhow::Result<()> {
+    with_own_gateways("teams")
+}
+
+#[test]
+fn events_outlast_kills_and_an_absent_receiver() -> anyhow::Result<()> {
+    with_own_gateways("events")
+}
+
+#[test]
+fn websites_links_and_restarts_work_as_clients_expect() -> anyhow::Result<()> {
+    with_own_gateways("edges")
 }

@@ -28,6 +28,7 @@ class ClusterTest(unittest.TestCase):
     """One cluster for all tests of a class, with the pool `rbd`."""
 
     OPTIONS = []
+    SIZE = "1G"
 
     @classmethod
     def setUpClass(cls):
@@ -42,7 +43,7 @@ class ClusterTest(unittest.TestCase):
         cls.dev, cls.nacre, cls.query = cluster.dev, cluster.admin, cluster.query
         cls.shell = staticmethod(partial(harness.run, **options))
         cls.addClassCleanup(cls.dev, "down")
-        cls.dev("up", "--size", "1G", *cls.OPTIONS)
+        cls.dev("up", "--size", cls.SIZE, *cls.OPTIONS)
         cls.nacre("config", "set", "global", "osd_pool_default_pg_num", "4")
         cls.nacre("pool", "create", "rbd", "--pg-num", "8")
         cls.tls = ssl.create_default_context(cadata=cls.nacre("dashboard", "--ca"))

@@ -19,6 +19,11 @@ ACTIONS = [
     ("qos-rm", dict(kind="pool", name="vms")),
     ("image-resize", dict(image="vms/a", size="16M")),
     ("snapshot-create", dict(image="vms/a", name="s")),
+    ("image-rollback", dict(snapshot="vms/a@s", confirm="vms/a@s")),
+    ("schedule-add", dict(kind="image", name="rbd/base", every="1d", keep="2")),
+    ("schedule-rm", dict(kind="image", name="rbd/base")),
+    ("config-set", dict(who="osd", name="osd_max_backfills", value="2")),
+    ("config-rm", dict(who="osd", name="osd_max_backfills")),
     ("snapshot-delete", dict(snapshot="vms/a@s", confirm="vms/a@s")),
     ("image-clone", dict(snapshot="rbd/base@gold", image="rbd/clone")),
     ("image-trash", dict(image="vms/a", confirm="vms/a")),
@@ -47,6 +52,7 @@ WITHOUT_SUBJECT = [
     ("job-start", dict(job="backup/absent")),
     ("job-pause", dict(job="backup/absent")),
     ("fs-evict", dict(fs="absent", id="1", confirm="1")),
+    ("s3-key-revoke", dict(key="absent", confirm="absent", pool="s3")),
     ("bucket-quota", dict(bucket="absent", size="1G", objects="5", pool="s3")),
     ("bucket-quota-remove", dict(bucket="absent", pool="s3")),
 ]
@@ -121,6 +127,7 @@ class Access(ClusterTest):
             self.assertIn("absent", output)
         self.assertRegex(self.nacre("audit", "--who", "client.operator"), "pool rm.*vms")
         reader.sees("images", "clone")
+        reader.sees("image?name=rbd/clone", "Used 0 B Used by snapshots 0 B Parent rbd/base@gold")
         self.nacre("s3", "quota", "set", "--user", "team", "--size", "3G")
         reader.sees("buckets", "team 0% of 3 GiB")
         self.assertNotIn("action?", reader.request("pools").page)

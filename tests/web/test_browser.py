@@ -26,6 +26,8 @@ PAGES = {
     f"image?name=rbd/{quote(HOSTILE)}": "monday",
     "filesystems": "files.data",
     "buckets": "backups",
+    "schedules": HOSTILE,
+    "settings": "osd_pool_default_pg_num for global",
     "pgs": "1.7",
     "pg?id=1.0": "active",
     "latency?pool=rbd": "Median",
@@ -60,6 +62,7 @@ class Browser(ClusterTest):
         cls.nacre("image", "create", f"rbd/{HOSTILE}", "--size", "16M")
         cls.nacre("image", "snap", "create", f"rbd/{HOSTILE}@monday")
         cls.nacre("s3", "user", "create", "backups")
+        cls.nacre("schedule", "add", f"--image=rbd/{HOSTILE}", "--every=4w", "--keep=1")
         cls.browser = chromium()
         cls.browser.set_script_timeout(120)
         cls.addClassCleanup(cls.browser.quit)
@@ -104,6 +107,17 @@ class Browser(ClusterTest):
                 style = self.script("getComputedStyle(document.activeElement).outlineStyle")
                 return self.assertEqual(style, "solid")
         self.fail(f"the Tab key does not reach {name}")
+
+    def test_a_sorted_table_keeps_its_order(self):
+        self.open("pools")
+        self.sees("files.meta")
+        for _ in range(2):
+            self.browser.find_element(By.CSS_SELECTOR, "th button").click()
+        self.nacre("pool", "create", "zebra")
+        self.sees("zebra")
+        names = self.script("[...document.querySelector('tbody').rows].map(row => row.innerText)")
+        self.assertEqual(names[:-1], sorted(names[:-1], reverse=True))
+        self.assertIn("zebra", names[-1])
 
     def check_looks(self, name):
         for width, scheme in [(320, "dark"), (320, "light"), (1280, "dark"), (1280, "light")]:

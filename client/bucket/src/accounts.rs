@@ -91,6 +91,7 @@ impl Store {
         }
         // The keys go first: that needs no space, and the mark does.
         self.remove_keys_of(name).await?;
+        crate::error::found(self.directory(name).remove().await)?;
         let marked = self.shared.accounts.update(name, |record| record.was_removed = true).await;
         if let Err(Error::Cluster(cause)) = &marked {
             let text =
@@ -156,15 +157,22 @@ impl Store {
         Ok(())
     }
 
-    /// Stores what `reseal` makes of a key's secret, unless the key changes or goes meanwhile.
+    /// Stores what `reseal` makes of a key's secret, unless the key goes meanwhile.
     pub async fn reseal_key(
         &self,
         id: &str,
         reseal: &dyn Fn(&[u8]) -> Option<Bytes>,
     ) -> Result<()> {
-        let Some((record, seen)) = self.shared.keys.get(id).await? else { return Ok(()) };
-        let Some(secret) = reseal(&record.secret) else { return Ok(()) };
-        self.shared.keys.put(id, &KeyRecord { secret, ..record }, Some(seen)).await.map(drop)
+        while let Some((record, seen)) = self.shared.keys.get(id).await?
+            && let Some(secret) = reseal(&record.secret)
+            && self
+                .shared
+                .keys
+                .put(id, &KeyRecord { secret, ..record }, Some(seen))
+                .await?
+                .is_none()
+        {}
+        Ok(())
     }
 
     /// Whose key that is, and its secret.
@@ -187,9 +195,15 @@ impl Store {
 
     /// From here on nobody gets in with it.
     pub async fn remove_key(&self, id: &str) -> Result<()> {
-        match self.shared.keys.get(id).await? {
-            Some((_, seen)) => self.shared.keys.remove(id, seen).await.map(drop),
-            None => Err(Error::NoKey(id.into())),
+        let mut stored =
+            Some(self.shared.keys.get(id).await?.ok_or_else(|| Error::NoKey(id.into()))?);
+        // The record can change meanwhile, when it is marked or resealed.
+        while let Some((_, seen)) = stored
+            && !self.shared.keys.remove(id, seen).await?
+        {
+            stored = self.shared.keys.get(id).await?;
         }
+        self.forget_key_use(id).await;
+        Ok(())
     }
 }

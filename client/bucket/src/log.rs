@@ -16,7 +16,7 @@ use std::time::Duration;
 /// The name of the replication rules among a bucket's settings. The log is on while they exist.
 pub const REPLICATION: &str = "replication";
 /// A move that is under way gets this long to finish by itself.
-const MOVE_PAUSE: Duration = Duration::from_millis(200);
+pub(crate) const MOVE_PAUSE: Duration = Duration::from_millis(200);
 const ACCOUNTS_BYTES_MAX: u64 = 64 << 10;
 
 /// One pass over the log. It follows keys, so it misses no entry while ranges split or merge.

@@ -205,6 +205,15 @@ impl Store {
         }))
     }
 
+    /// Lets one account write to ranges that have the epochs of another, and counts its usage again.
+    pub(crate) async fn overtake_quota(&self, account: &str, former: &str) -> Result<()> {
+        let [subject, former] = [account, former].map(|name| QuotaSubject::Account(name.into()));
+        let ledgers = &self.shared.quotas.ledgers;
+        let epoch = ledgers.get(&former.key()).await?.map_or(0, |(ledger, _)| ledger.epoch);
+        ledgers.update(&subject.key(), |ledger| ledger.epoch = ledger.epoch.max(epoch)).await?;
+        self.recount(&subject).await
+    }
+
     async fn recount(&self, subject: &QuotaSubject) -> Result<()> {
         let (ledgers, key) = (&self.shared.quotas.ledgers, subject.key());
         let begun = ledgers.update(&key, |ledger| ledger.epoch += 1).await?;

@@ -46,6 +46,7 @@ pub(crate) struct Shared {
     pub master_keys: Records<MasterKey>,
     pub documents: Documents,
     pub gc: Records<GcStatus>,
+    pub subscriptions: Records<crate::Subscription>,
     pub pieces: RefCell<Option<PieceCache>>,
     trees: RefCell<HashMap<String, Tree>>,
     /// Parts of completed uploads, which never change.
@@ -77,6 +78,7 @@ impl Store {
             master_keys: Records::lazy(meta_tree("master-keys")),
             documents: Documents::new(meta_tree("documents")),
             gc: Records::lazy(meta_tree("gc")),
+            subscriptions: Records::lazy(meta_tree("subscriptions")),
             meta: meta.clone(),
             users: Records::new(tree("users")),
             key_reads: SharedReads::new(keys.clone()),

@@ -44,7 +44,13 @@ impl Store {
             report.note(|| format!("tree '{}'", tree.name()), tended);
         }
         let (quotas, documents) = (&shared.quotas.ledgers.tree, &shared.documents.records.tree);
-        for tree in [&shared.accounts.tree, &shared.master_keys.tree, quotas, documents] {
+        for tree in [
+            &shared.accounts.tree,
+            &shared.master_keys.tree,
+            quotas,
+            documents,
+            &shared.subscriptions.tree,
+        ] {
             let tended = self.tend(tree, aged, &mut GcReport::default()).await;
             report.note(|| format!("tree '{}'", tree.name()), tended);
         }

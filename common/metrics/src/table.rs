@@ -212,6 +212,17 @@ metrics! {
             "Request latency, to the last byte";
         nacre_s3_request_errors_total Counter [operation]
             "Requests that ended with a server error other than SlowDown or NotImplemented";
+        nacre_s3_console_info Gauge [url] "1 if the gateway serves a console";
+        nacre_s3_bucket_bytes Gauge [pool account bucket]
+            "Size of all versions and parts. Each gateway reports the 2,000 largest buckets";
+        nacre_s3_bucket_objects Gauge [pool account bucket] "Versions in the bucket";
+        nacre_s3_bucket_quota_bytes Gauge [pool account bucket] "The bucket's quota, if any";
+        nacre_s3_bucket_quota_objects Gauge [pool account bucket] "The bucket's quota, if any";
+        nacre_s3_account_bytes Gauge [pool account]
+            "Size of all its buckets. Each gateway reports the 500 largest accounts";
+        nacre_s3_account_objects Gauge [pool account] "Versions in all its buckets";
+        nacre_s3_account_quota_bytes Gauge [pool account] "The account's quota, if any";
+        nacre_s3_account_quota_objects Gauge [pool account] "The account's quota, if any";
     }
     Nbd {
         nacre_nbd_connections Gauge [] "Open connections";
@@ -234,6 +245,9 @@ metrics! {
         ceph_rbd_write_latency_count Counter [pool namespace image]
             "Writes counted in ceph_rbd_write_latency_sum";
         nacre_image_errors_total Counter [pool namespace image] "Failed reads and writes";
+        nacre_image_size_bytes Gauge [pool namespace image] "The most that the image can hold";
+        nacre_image_used_bytes Gauge [pool namespace image]
+            "Data in the image and its snapshots, counted every 15 minutes";
     }
     Node {
         nacre_node_devices Gauge [state] "Mapped devices that are good, waiting or lost";

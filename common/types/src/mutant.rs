@@ -336,6 +336,8 @@ mutants! {
     LimitAwaitsDead "limit-awaits-dead" "an OSD waits for a QoS grant that was lost",
     #[cfg(feature = "mutants")]
     SharesIgnored "shares-ignored" "a busy OSD serves tenants in the order of arrival",
+    #[cfg(feature = "mutants")]
+    EventsNotMoved "events-not-moved" "a range that a split creates records no events",
 }
 
 /// Whether this is the bug that runs.

@@ -5,25 +5,16 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use base64_simd::STANDARD;
-use bytes::Bytes;
-use http::{Request, Uri};
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper_util::client::legacy::Client;
-use hyper_util::rt::TokioExecutor;
-use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+use http::Request;
+use nacre_http_client::{Call, Client, is_confidential};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::net::IpAddr;
+
 use std::path::PathBuf;
-use std::pin::Pin;
-use std::sync::Arc;
+
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
-const REPLY_BYTES_MAX: usize = 1 << 20;
-
-/// The future is boxed, so that its code is compiled here and not in each caller.
-pub type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + 'a>>;
 
 /// Where the server is. Files are read for each request, so an agent can renew the token.
 #[derive(Clone, Serialize, Deserialize)]
@@ -48,11 +39,8 @@ impl Vault {
     /// Reads the variables that `vault` and `bao` use, and `VAULT_TOKEN_FILE`.
     pub fn from_env() -> Result<Vault> {
         let address = variable("ADDR").context("set VAULT_ADDR to the key server's URL")?;
-        let url = address.parse::<Uri>().unwrap_or_default();
-        let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-        let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         ensure!(
-            url.scheme_str() == Some("https") || url.scheme_str() == Some("http") && is_local,
+            is_confidential(&address),
             "VAULT_ADDR must be an https:// URL, or an http:// URL of this host"
         );
         let file = |name| variable(name).map(std::path::absolute).transpose();
@@ -105,37 +93,16 @@ impl Vault {
         if let Some(namespace) = &self.namespace {
             request = request.header("x-vault-namespace", namespace);
         }
-        let connector = hyper_rustls::HttpsConnectorBuilder::new().with_tls_config(self.tls()?);
-        let client = Client::builder(TokioExecutor::new())
-            .build(connector.https_or_http().enable_http1().build());
-        let reply = client.request(request.body(Full::<Bytes>::from(body.to_string()))?).await?;
-        let status = reply.status();
-        let body = Limited::new(reply.into_body(), REPLY_BYTES_MAX).collect().await;
-        let body = body.map_err(anyhow::Error::from_boxed)?.to_bytes();
+        let ca_pem = self.ca_file.as_deref().map(read).transpose()?;
+        let reply = Client::new(&self.address, ca_pem.as_deref())?
+            .send(request.body(body.to_string())?)
+            .await?;
+        let (status, body) = (reply.status(), reply.into_body());
         let reply: Value = serde_json::from_slice(&body).unwrap_or_default();
         if !status.is_success() {
             let words = reply["errors"][0].as_str().unwrap_or_default().split_whitespace();
             bail!("it replies {status} {:.300}", Vec::from_iter(words).join(" "));
         }
         Ok(reply)
-    }
-
-    fn tls(&self) -> Result<rustls::ClientConfig> {
-        let mut roots = rustls::RootCertStore::empty();
-        roots.add_parsable_certificates(match &self.ca_file {
-            Some(file) => {
-                CertificateDer::pem_slice_iter(read(file)?.as_bytes()).flatten().collect()
-            }
-            None if self.address.starts_with("https:") => {
-                rustls_native_certs::load_native_certs().certs
-            }
-            None => Vec::new(),
-        });
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let builder = rustls::ClientConfig::builder_with_provider(provider);
-        Ok(builder
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots)
-            .with_no_client_auth())
     }
 }

@@ -1,8 +1,9 @@
-//! Who sends a request, and whether he may do what it asks for. The bucket's policy is asked first;
-//! where it says nothing, ownership and ACLs decide.
+//! Who sends a request, and whether he may do what it asks for. `access/decision.rs` has the rules.
 
 mod action;
 mod comparison;
+mod decision;
+pub mod explain;
 mod question;
 
 pub use action::Action;
@@ -16,18 +17,21 @@ use crate::memory::Charge;
 use crate::operations::{HEADER_RIGHTS, Operation};
 use crate::origin::Origin;
 use crate::payload::Payload;
-use crate::policy::{Policy, Verdict};
+use crate::policy::{Steps, Verdict};
 use crate::prefetch::Prefetch;
-use crate::settings::{self, POLICY};
+use crate::settings::{POLICY, TAGS};
 use crate::target::Target;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue};
-use nacre_bucket::{Bucket, Extra, Right};
+use nacre_bucket::{Bucket, Right};
 use nacre_index::{Condition, Field, Object};
-use question::Question;
+pub use question::{Context, Question};
 use s3s::{S3Result, s3_error};
-use std::cell::{OnceCell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
+
+/// A setting that exists only in memory: the names of the owner's users, separated by spaces.
+const USER_NAMES: &str = "user-names";
 
 /// A request without its input, and what its handler adds to the reply.
 pub struct Asker {
@@ -46,11 +50,14 @@ pub struct Asker {
     pub reply_headers: RefCell<HeaderMap>,
     /// Replaces the XML that s3s writes.
     pub reply_xml: RefCell<Option<Bytes>>,
+    /// More elements for each object of a listing.
+    pub listed_metadata: RefCell<Vec<String>>,
     /// What policies see as headers, but the request says in its body or said when its upload began.
     implied: RefCell<Vec<Field>>,
-    /// Policies that were asked, by their text; `None`: it cannot be read.
-    policies: RefCell<Vec<(String, Option<Rc<Policy>>)>>,
-    key_policies: OnceCell<Vec<Option<Policy>>>,
+    /// What the sender's own policies may cost, and what those of buckets and roles may.
+    steps: [Steps; 2],
+    /// Collects the reasons of decisions, for `nacre explain`.
+    trace: Option<RefCell<Vec<String>>>,
 }
 
 /// What somebody wants to do.
@@ -111,6 +118,13 @@ impl Inner {
                 "the bucket's owner is not the expected bucket owner"
             ));
         }
+        // Conditions can test them.
+        if bucket.record.setting(TAGS).is_some_and(|tags| tags.starts_with('@')) {
+            match self.store.document(&bucket.record, TAGS).await {
+                Err(nacre_bucket::Error::Gone(_)) => {}
+                tags => bucket.record.set(TAGS, tags.map_err(to_s3)?.as_deref().map(String::from)),
+            }
+        }
         if bucket.record.setting(POLICY).is_some_and(|policy| policy.starts_with('@')) {
             let policy = match self.store.document(&bucket.record, POLICY).await {
                 // The reference does not parse, so it denies all but the owner's repair.
@@ -119,12 +133,21 @@ impl Inner {
             };
             bucket.record.set(POLICY, policy.as_deref().map(String::from));
         }
+        if bucket
+            .record
+            .setting(POLICY)
+            .is_some_and(|text| text.to_ascii_lowercase().contains("username"))
+        {
+            let loaded = self.directory(&bucket.record.owner).await?;
+            let names = loaded.directory.all(nacre_iam::Kind::User).map(|user| &*user.name);
+            bucket.record.set(USER_NAMES, Some(Vec::from_iter(names).join(" ")));
+        }
         Ok(bucket)
     }
 }
 
-fn denied(action: Action, by: &str) -> s3s::S3Error {
-    s3_error!(AccessDenied, "{} is not allowed by {by}", action.name())
+fn denied(action: &str, by: &str) -> s3s::S3Error {
+    s3_error!(AccessDenied, "{action} is not allowed by {by}")
 }
 
 impl Asker {
@@ -150,10 +173,15 @@ impl Asker {
             prefetch: Prefetch::default(),
             reply_headers: RefCell::default(),
             reply_xml: RefCell::default(),
+            listed_metadata: RefCell::default(),
             implied: RefCell::default(),
-            policies: RefCell::default(),
-            key_policies: OnceCell::new(),
+            steps: Default::default(),
+            trace: None,
         }
+    }
+
+    pub fn renew_steps(&self) {
+        self.steps.iter().for_each(Steps::renew);
     }
 
     /// Whose name stands on what he makes; empty for strangers.
@@ -165,6 +193,18 @@ impl Asker {
     pub fn account(&self) -> S3Result<&str> {
         let user = self.identity.user.as_deref();
         user.ok_or_else(|| s3_error!(AccessDenied, "this operation requires a signed request"))
+    }
+
+    /// The URL of the request's object.
+    pub fn location(&self) -> String {
+        let scheme = if self.origin.is_secure { "https" } else { "http" };
+        let Target { bucket, key, is_virtual_hosted, .. } = &self.target;
+        let path = if *is_virtual_hosted { key.clone() } else { format!("{bucket}/{key}") };
+        format!(
+            "{scheme}://{}/{}",
+            value(&self.headers, "host").unwrap_or_default(),
+            crate::describe::escape(&path)
+        )
     }
 
     pub fn payload(&self) -> Payload {
@@ -205,36 +245,6 @@ impl Asker {
         self.check_with(bucket, deed, deed.action.right())
     }
 
-    /// The same, where an ACL with `right` allows it.
-    fn check_with(&self, bucket: &Bucket, deed: Deed<'_>, right: Option<Right>) -> S3Result<()> {
-        self.check_key(&bucket.name, deed)?;
-        match self.is_granted(bucket, deed, right) {
-            true => Ok(()),
-            false => Err(denied(deed.action, "the bucket's policy and ACLs")),
-        }
-    }
-
-    /// Refuses what the policy of the access key or of the session does not allow.
-    pub fn check_key(&self, bucket: &str, deed: Deed<'_>) -> S3Result<()> {
-        match self.key_verdicts(bucket, deed).all(|verdict| verdict == Verdict::Allowed) {
-            true => Ok(()),
-            false => Err(denied(deed.action, "the policy of these credentials")),
-        }
-    }
-
-    /// A session has no more rights than its key, so it needs no `Allow`. A `Deny` applies.
-    pub fn check_assume_role(&self, role: &str) -> S3Result<()> {
-        let question = Question::assume_role(self, role);
-        let permits = |text: &str| {
-            Policy::parse_of_key(text)
-                .is_ok_and(|policy| policy.judge(&question) != Verdict::Denied)
-        };
-        match self.identity.policies.iter().all(|text| permits(text)) {
-            true => Ok(()),
-            false => Err(s3_error!(AccessDenied, "sts:AssumeRole is denied by the key's policy")),
-        }
-    }
-
     /// Checks the rights that the headers of a new object need. An ACL that grants only to the sender
     /// and the bucket's owner (`is_private`) needs none, but a policy can deny it.
     pub fn check_headers(&self, bucket: &Bucket, is_private: bool) -> S3Result<()> {
@@ -248,12 +258,12 @@ impl Asker {
             let deed = Deed { action, ..self.deed() };
             if action != Action::PutObjectAcl || !is_private {
                 self.check_for_new_object(bucket, deed)?;
-            } else if self
-                .key_verdicts(&bucket.name, deed)
-                .chain([self.verdict(bucket, deed)])
-                .any(|verdict| verdict == Verdict::Denied)
-            {
-                return Err(denied(action, "a policy"));
+            } else {
+                let question = Question::new(self, &bucket.name, Some(&bucket.record), deed);
+                self.own_rights(&question)?;
+                if self.bucket_decision(bucket, deed).verdict == Verdict::Denied {
+                    return Err(denied(action.name(), "a policy"));
+                }
             }
         }
         Ok(())
@@ -264,68 +274,9 @@ impl Asker {
         self.check_with(bucket, deed, (!deed.action.is_of_lock()).then_some(Right::Write))
     }
 
-    /// A policy, which is read once for each request.
-    fn policy(&self, text: &str) -> Option<Rc<Policy>> {
-        let mut policies = self.policies.borrow_mut();
-        if let Some((_, policy)) = policies.iter().find(|(known, _)| known == text) {
-            return policy.clone();
-        }
-        let policy = Policy::parse(text).ok().map(Rc::new);
-        policies.push((text.into(), policy.clone()));
-        policy
-    }
-
-    fn key_verdicts(&self, bucket: &str, deed: Deed<'_>) -> impl Iterator<Item = Verdict> {
-        let parse =
-            || self.identity.policies.iter().map(|text| Policy::parse_of_key(text).ok()).collect();
-        let judge = move |policy: &Policy| policy.judge(&Question::new(self, bucket, deed));
-        self.key_policies
-            .get_or_init(parse)
-            .iter()
-            .map(move |policy| policy.as_ref().map_or(Verdict::Denied, judge))
-    }
-
-    /// What the bucket's policy says.
-    fn verdict(&self, bucket: &Bucket, deed: Deed<'_>) -> Verdict {
-        let record = &bucket.record;
-        let Some(policy) = record.setting(POLICY) else { return Verdict::Silent };
-        // What cannot be read may deny anything.
-        let Some(policy) = self.policy(policy) else { return Verdict::Denied };
-        let is_restricted = || {
-            settings::public_access(record).restrict_public_buckets == Some(true)
-                && policy.is_public()
-        };
-        match policy.judge(&Question::new(self, &bucket.name, deed)) {
-            Verdict::Allowed if self.name() != record.owner && is_restricted() => Verdict::Silent,
-            verdict => verdict,
-        }
-    }
-
     /// Whether the sender may do that. A policy's denial wins over everything, except that a
     /// bucket's owner always gets at the policy itself.
     pub fn may(&self, bucket: &Bucket, deed: Deed<'_>) -> bool {
         self.check(bucket, deed).is_ok()
-    }
-
-    fn is_granted(&self, bucket: &Bucket, deed: Deed<'_>, right: Option<Right>) -> bool {
-        let (record, user) = (&bucket.record, self.identity.user.as_deref());
-        let is = |owner: &str| user == Some(owner);
-        match self.verdict(bucket, deed) {
-            Verdict::Denied => return is(&record.owner) && deed.action.is_of_policy(),
-            // Whoever could replace the policy could remove its denials.
-            Verdict::Allowed => return is(&record.owner) || !deed.action.is_of_policy(),
-            Verdict::Silent => {}
-        }
-        let has_acls = !settings::is_owner_enforced(record);
-        let (owner, acl) = match deed.object.filter(|_| has_acls && !deed.action.is_of_lock()) {
-            Some(object) => (&object.owner, Extra::of(object).acl),
-            None => (&record.owner, record.acl.clone()),
-        };
-        let groups_count = settings::public_access(record).ignore_public_acls != Some(true);
-        match right {
-            _ if is(owner) => true,
-            None => is(&record.owner),
-            Some(right) => has_acls && acl.is_some_and(|acl| acl.allows(user, right, groups_count)),
-        }
     }
 }

@@ -178,6 +178,12 @@ pub fn no_acls() -> S3Error {
 
 /// Refuses an ACL that opens to all what the bucket keeps from them.
 pub fn check_public(bucket: &Bucket, acl: &Option<Acl>) -> S3Result<()> {
+    if acl.iter().flat_map(|acl| &acl.grants).any(|it| bucket.record.heir(&it.user) != it.user) {
+        return Err(s3_error!(
+            InvalidArgument,
+            "an ACL cannot name the bucket's former owner: use its policy"
+        ));
+    }
     let blocked = settings::public_access(&bucket.record).block_public_acls == Some(true);
     match blocked && acl.as_ref().is_some_and(Acl::is_public) {
         true => {

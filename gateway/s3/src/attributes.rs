@@ -29,6 +29,9 @@ pub struct Attributes {
     /// It is a delete marker from a lifecycle rule. The index sets this.
     #[prost(bool, tag = "7")]
     pub expired: bool,
+    /// The kind of event that a form or a copy raises. The index reads this.
+    #[prost(uint32, tag = "8")]
+    pub event: u32,
 }
 
 /// The headers of `CreateMultipartUpload` that policies can test. Parts are judged by them.

@@ -1,8 +1,10 @@
 //! Who sends a request: access keys, temporary credentials, and the accounts they belong to.
 
+mod members;
 mod session;
 
-pub use session::Session;
+pub use members::{CLAIMS, Directories, Loaded, Member};
+pub use session::{RoleSession, Session};
 
 use crate::error::to_s3;
 use crate::gateway::Inner;
@@ -27,14 +29,29 @@ pub struct Identity {
     /// The account's key, also behind temporary credentials.
     pub access_key: String,
     pub key_created_ms: u64,
-    /// The key's policy and the session's. Each must allow a request.
-    pub policies: Vec<String>,
-    pub is_temporary: bool,
+    pub key_policy: Option<String>,
+    pub session_policy: Option<String>,
+    /// The user or role, if it is not the account itself.
+    pub member: Option<Rc<Member>>,
+    pub session: Option<Rc<Session>>,
+    /// When the request was signed. It is 0 if the signature does not say.
+    pub signed_ms: u64,
     /// The values of `s3:signatureversion` and `s3:authType`.
     pub scheme: Option<(&'static str, &'static str)>,
 }
 
 impl Identity {
+    /// Whether it may have fewer rights than its account.
+    pub fn is_limited(&self) -> bool {
+        self.member.is_some() || self.key_policy.is_some() || self.session_policy.is_some()
+    }
+
+    /// The ARN that `GetCallerIdentity` returns.
+    pub fn arn(&self) -> String {
+        let own = self.member.as_ref().and_then(|member| member.arns.last().cloned());
+        own.unwrap_or_else(|| crate::policy::arn_of(self.account()))
+    }
+
     /// Whose rate limit, memory share and traffic a request counts towards.
     pub fn account(&self) -> &str {
         self.user.as_deref().unwrap_or(ANONYMOUS)
@@ -96,7 +113,74 @@ impl Accounts {
     }
 }
 
+fn unknown(why: &str) -> s3s::S3Error {
+    s3_error!(InvalidAccessKeyId, "the access key ID {why}")
+}
+
 impl Inner {
+    /// The owner of a stored key, and its sealed secret.
+    async fn key_owner(&self, access_key: &str) -> S3Result<(Identity, bytes::Bytes)> {
+        let absent = || unknown("does not exist");
+        if access_key.is_empty() || access_key.len() > 128 {
+            return Err(absent());
+        }
+        let record = match self.store.key(access_key).await {
+            Err(Error::NoKey(_)) => return Err(absent()),
+            result => result.map_err(to_s3)?,
+        };
+        let (marked, mut member) = (record.policy.strip_prefix(crate::teams::KEY_MARK), None);
+        if marked.is_some() {
+            let loaded = self.directory(&record.user).await?;
+            let key = loaded.directory.keys.get(access_key).ok_or_else(absent)?;
+            if key.is_inactive {
+                return Err(unknown("is inactive"));
+            }
+            if key.expires_ms.is_some_and(|ms| ms <= self.now_ms()) {
+                return Err(unknown("has expired"));
+            }
+            member = key
+                .user
+                .as_ref()
+                .map(|id| loaded.member(&record.user, id).ok_or_else(absent))
+                .transpose()?;
+        }
+        let identity = Identity {
+            key_policy: Some(marked.unwrap_or(&record.policy).to_owned())
+                .filter(|text| !text.is_empty()),
+            user: Some(record.user),
+            access_key: access_key.into(),
+            key_created_ms: record.created_ms,
+            member,
+            ..Identity::default()
+        };
+        Ok((identity, record.secret))
+    }
+
+    async fn temporary_credential(
+        &self,
+        access_key: &str,
+        token: &str,
+    ) -> S3Result<(Identity, String)> {
+        let session =
+            Session::open(&*self.current_seal(false).await?, access_key, token, self.now_ms())?;
+        // Only the session of a web identity has no key behind it.
+        let mut identity = match session.role.is_some() && session.parent_key.is_empty() {
+            true => Identity::default(),
+            false => self.key_owner(&session.parent_key).await?.0,
+        };
+        if session.parent_created_ms != identity.key_created_ms {
+            return Err(unknown("does not exist"));
+        }
+        if let Some(role) = &session.role {
+            let member = self.directory(&role.account).await?.session(role);
+            identity.member =
+                Some(member.ok_or_else(|| unknown("is of a role or provider that was deleted"))?);
+            identity.user = Some(role.account.clone());
+        }
+        let (secret, session_policy) = (session.secret_key.clone(), session.policy.clone());
+        Ok((Identity { session_policy, session: Some(session.into()), ..identity }, secret))
+    }
+
     /// The owner of an access key, and the secret to check a signature with. The key is read each
     /// time, so a revoked one fails at once, and so do its temporary credentials.
     pub async fn credential(
@@ -104,41 +188,13 @@ impl Inner {
         access_key: &str,
         token: Option<&str>,
     ) -> S3Result<(Identity, String)> {
-        let session = match token.filter(|token| !token.is_empty()) {
-            Some(token) => {
-                let seal = Box::pin(self.current_seal(false)).await?;
-                Some(Session::open(&seal, access_key, token, self.now_ms())?)
-            }
-            None => None,
-        };
-        let access_key = session.as_ref().map_or(access_key, |session| &session.parent_key);
-        let unknown = || s3_error!(InvalidAccessKeyId, "the access key ID does not exist");
-        if access_key.is_empty() || access_key.len() > 128 {
-            return Err(unknown());
+        if let Some(token) = token.filter(|token| !token.is_empty()) {
+            return Box::pin(self.temporary_credential(access_key, token)).await;
         }
-        let record = match self.store.key(access_key).await {
-            Err(Error::NoKey(_)) => return Err(unknown()),
-            result => result.map_err(to_s3)?,
-        };
-        let mut identity = Identity {
-            user: Some(record.user),
-            access_key: access_key.into(),
-            key_created_ms: record.created_ms,
-            policies: Some(record.policy).filter(|policy| !policy.is_empty()).into_iter().collect(),
-            is_temporary: session.is_some(),
-            scheme: None,
-        };
-        if let Some(session) = &session {
-            if session.parent_created_ms != record.created_ms {
-                return Err(unknown());
-            }
-            identity.policies.extend(session.policy.clone());
-            return Ok((identity, session.secret_key.clone()));
-        }
-        let mut secret = self.seal.borrow().1.open_secret(access_key, &record.secret);
+        let (identity, sealed) = self.key_owner(access_key).await?;
+        let mut secret = self.seal.borrow().1.open_secret(access_key, &sealed);
         if secret.is_none() {
-            secret =
-                Box::pin(self.current_seal(true)).await?.open_secret(access_key, &record.secret);
+            secret = Box::pin(self.current_seal(true)).await?.open_secret(access_key, &sealed);
         }
         let secret = secret.ok_or_else(|| {
             tracing::error!("cannot decrypt the secret of access key {access_key}");

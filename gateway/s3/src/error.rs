@@ -14,6 +14,10 @@ pub fn custom(code: &'static str, status: u16, text: String) -> S3Error {
     error
 }
 
+pub fn of_iam(error: nacre_iam::Error) -> S3Error {
+    custom(error.code, error.status, error.message)
+}
+
 /// What a client is told of an error of the buckets. Of an internal one it hears no details: those
 /// are logged.
 pub fn to_s3(error: Error) -> S3Error {
@@ -28,6 +32,7 @@ pub fn to_s3(error: Error) -> S3Error {
         Error::Length { .. } => coded(S3ErrorCode::IncompleteBody),
         Error::Refused(refused) => refused_as(error.reason(), refused.part),
         Error::Cluster(cause) => match cause.code {
+            ErrorCode::NotSupported => s3_error!(NotImplemented, "{}", cause.message),
             ErrorCode::NoSpace => custom("InsufficientStorage", 507, "the cluster is full".into()),
             ErrorCode::QuotaExceeded => {
                 custom("QuotaExceeded", 403, "the pool's quota is exceeded".into())

@@ -85,6 +85,7 @@ impl Inner {
             key.ok_or_else(|| s3_error!(InvalidArgument, "the form field 'key' is required"))?;
         crate::describe::key(key)?;
         (asker.target.key, asker.exchange.facts.borrow_mut().key) = (key.into(), key.into());
+        let location = asker.location();
         asker.headers = headers(&fields, &asker.headers)?;
         screen(asker.operation, &mut asker.headers)?;
         let length = length.saturating_sub(reader.consumed as u64);
@@ -104,8 +105,13 @@ impl Inner {
         let bucket = self.bucket(&asker).await?;
         let output =
             store(self, &asker, &bucket, metadata, incoming, Box::pin(reader.file(sizes))).await?;
-        let mut response =
-            answer(&fields, &bucket.name, key, output.e_tag.as_ref().map_or("", ETag::value))?;
+        let mut response = answer(
+            &fields,
+            location,
+            &bucket.name,
+            key,
+            output.e_tag.as_ref().map_or("", ETag::value),
+        )?;
         asker.reply("x-amz-version-id", output.version_id);
         response.headers_mut().extend(asker.reply_headers.take());
         Ok(response)
@@ -162,10 +168,16 @@ fn headers(fields: &Fields, sent: &HeaderMap) -> S3Result<HeaderMap> {
 }
 
 /// The page that the form names, or the status.
-fn answer(fields: &Fields, bucket: &str, key: &str, etag: &str) -> S3Result<Response<Body>> {
+fn answer(
+    fields: &Fields,
+    mut location: String,
+    bucket: &str,
+    key: &str,
+    etag: &str,
+) -> S3Result<Response<Body>> {
     let mut response = Response::new(Body::empty());
     let etag = format!("\"{etag}\"");
-    let mut location = format!("/{bucket}/{}", escape(key));
+
     let page = fields.get("success_action_redirect").or_else(|| fields.get("redirect"));
     *response.status_mut() = match (page, fields.get("success_action_status")) {
         (Some(page), _) => {

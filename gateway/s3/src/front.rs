@@ -5,9 +5,11 @@
 mod document;
 mod health;
 mod reply;
+mod website;
 
 pub use document::read_up_to;
 
+use crate::Endpoint;
 use crate::access::Asker;
 use crate::auth::Identity;
 use crate::config::Config;
@@ -29,6 +31,7 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
 use hyper::body::Incoming;
 use nacre_bucket::Store;
 use reply::Metered;
+pub use reply::typed;
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{Body, S3Result, s3_error};
 use send_wrapper::SendWrapper;
@@ -66,16 +69,29 @@ impl Front {
         interim: &Interim,
         request: Request<Incoming>,
     ) -> Response<Metered> {
-        let ((parts, body), config) = (request.into_parts(), &self.inner.config);
-        let payload = Payload::new(body, &parts.headers, config.body_timeout);
+        let ((mut parts, body), config) = (request.into_parts(), &self.inner.config);
+        let payload =
+            Payload::new(Some(body), &parts.headers, config.body_timeout, interim.begin_request());
         if parts.headers.contains_key(header::EXPECT)
             && payload.length() == Some(0)
             && parts.version == Version::HTTP_11
         {
             interim.send_continue();
         }
-        let target = Target::parse(&parts, &config.domains);
-        if target.as_ref().is_ok_and(|target| health::is_asked(&parts.method, target)) {
+        let is_console = interim.endpoint == Endpoint::Console;
+        let domains = &self.inner.state.transport.website_domains;
+        let site = crate::target::website(&parts, domains, interim.endpoint == Endpoint::Website)
+            .filter(|_| !is_console);
+        let is_site = site.is_some() && parts.method != Method::OPTIONS;
+        let target = match is_console || site.is_some() {
+            true => Target::in_bucket(&parts, site),
+            false => Target::parse(&parts, &config.domains),
+        };
+        if is_console {
+            parts.extensions.insert(Endpoint::Console);
+        }
+        let page = crate::console::route(&parts).filter(|_| is_console).map(String::from);
+        if target.as_ref().is_ok_and(|target| health::is_asked(&parts, target, interim.endpoint)) {
             return self
                 .health
                 .answer(&self.inner.store)
@@ -88,25 +104,55 @@ impl Front {
             .map(|target| (target.bucket.clone(), target.key.clone()))
             .unwrap_or_default();
         let (method, user_agent) = (parts.method.to_string(), value(&parts.headers, "user-agent"));
-        let facts =
-            Facts { method, address: origin.address, user_agent, bucket, key, ..Facts::default() };
+        // A proxy's version says nothing about its client's.
+        let tls_version = interim.tls_version.filter(|_| origin == peer);
+        let facts = Facts {
+            method,
+            tls_version,
+            address: origin.address,
+            user_agent,
+            bucket,
+            key,
+            ..Facts::default()
+        };
         let exchange =
             Rc::new(Exchange::new(&self.inner.state, facts, payload, self.inner.now_ms()));
         // hyper has dropped the length that came beside it: the next request may begin anywhere.
         let is_chunked = parts.headers.contains_key(header::TRANSFER_ENCODING);
-        let cors = match &target {
-            Ok(target)
-                if parts.method != Method::OPTIONS
-                    && parts.headers.contains_key(header::ORIGIN) =>
-            {
-                Box::pin(self.inner.cors(&parts, &target.bucket)).await
+        let has_origin = !is_console
+            && parts.method != Method::OPTIONS
+            && parts.headers.contains_key(header::ORIGIN);
+        let asked = target
+            .as_ref()
+            .ok()
+            .filter(|_| has_origin)
+            .map(|target| Box::new((parts.clone(), target.bucket.clone())));
+        let cors = async {
+            match asked {
+                Some(asked) => Box::pin(self.inner.cors(&asked.0, &asked.1)).await,
+                None => HeaderMap::new(),
             }
-            _ => HeaderMap::new(),
         };
         // Boxed, so that an idle connection does not hold the memory of the largest request.
-        let result = Box::pin(async { self.route(parts, target?, origin, &exchange).await }).await;
-        let mut response = reply::finish(result, &exchange);
+        let result = Box::pin(async {
+            let (target, exchange) = (target?, &exchange);
+            match &page {
+                Some(page) => Box::pin(self.inner.console(page, &parts, origin, exchange)).await,
+                None if is_site => Ok(Box::pin(
+                    website::Visit { front: self, parts, target, origin, exchange }.answer(),
+                )
+                .await),
+                None => self.route(parts, target, origin, exchange).await,
+            }
+        });
+        let (cors, result) = futures_util::future::join(cors, result).await;
+        let mut response = reply::finish(result, &exchange, is_site);
         response.headers_mut().extend(cors);
+        // A cache must not give a reply without CORS headers to a site that gets them.
+        response.headers_mut().entry(header::VARY).or_insert(HeaderValue::from_static("Origin"));
+        if is_console {
+            crate::console::protect(response.headers_mut(), page.is_some());
+        }
         if !exchange.payload.discard() || is_chunked {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
@@ -131,7 +177,7 @@ impl Front {
         }
         target.check()?;
         if parts.method == Method::POST && target.bucket.is_empty() {
-            return Ok(Box::pin(inner.sts(parts, target, origin, exchange)).await);
+            return Ok(Box::pin(inner.query(parts, target, origin, exchange)).await);
         }
         let prefetch = Prefetch::new(&inner.store, &parts, &target);
         let has_body = exchange.payload.length() != Some(0);
@@ -180,7 +226,9 @@ impl Inner {
         let limit = self.accounts.rate_limit(&self.store, account).await?;
         let facts = &mut *exchange.facts.borrow_mut();
         facts.account = identity.user.clone();
-        facts.access_key = identity.user.as_ref().map(|_| identity.access_key.clone());
+        facts.access_key = Some(identity.access_key.clone()).filter(|key| !key.is_empty());
+        facts.member = identity.member.clone();
+        self.note_key_use(&identity.access_key);
         if let Some(limit) = limit
             .filter(|limit| !self.state.rates.admit(account, *limit, std::time::Instant::now()))
         {

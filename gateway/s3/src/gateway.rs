@@ -11,6 +11,7 @@ use crate::requests::{
 };
 use crate::seal::Seal;
 use crate::shared::SharedState;
+use crate::{events, website};
 use nacre_bucket::Store;
 use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result};
@@ -30,6 +31,11 @@ pub struct Inner {
     /// With the time at which it was read.
     pub seal: RefCell<(std::time::Instant, Rc<Seal>)>,
     pub accounts: Accounts,
+    /// Few IAM actions run at once, and one of an account, because each holds copies of a whole directory.
+    pub iam_turns: [tokio::sync::Mutex<()>; 8],
+    pub directories: Rc<crate::auth::Directories>,
+    /// By the names of their issuers.
+    pub providers: RefCell<HashMap<String, Rc<nacre_openid::Provider>>>,
     pub master_keys: MasterKeys,
     /// Parsed lifecycle rules, by the setting that holds them.
     pub lifecycles: RefCell<HashMap<String, Rc<Vec<nacre_bucket::LifecycleRule>>>>,
@@ -45,6 +51,9 @@ impl Gateway {
             store,
             seal: RefCell::new((std::time::Instant::now(), Rc::new(seal))),
             accounts: Accounts::default(),
+            iam_turns: Default::default(),
+            directories: Rc::default(),
+            providers: RefCell::default(),
             lifecycles: RefCell::default(),
             state,
             config: config.clone(),
@@ -59,6 +68,13 @@ impl Gateway {
 }
 
 impl Inner {
+    pub async fn integrations(&self) -> S3Result<crate::teams::Integrations> {
+        let seal = self.current_seal(false).await?;
+        crate::teams::Integrations::load(&self.store, Some(&seal))
+            .await
+            .map_err(crate::error::to_s3)
+    }
+
     pub fn now_ms(&self) -> u64 {
         self.store.pool().cluster().wall_ms()
     }
@@ -171,6 +187,11 @@ requests! {
             PutBucketReplicationInput -> PutBucketReplicationOutput,
         delete_bucket_replication in replication:
             DeleteBucketReplicationInput -> DeleteBucketReplicationOutput,
+        get_bucket_notification_configuration in events: GetBucketNotificationConfigurationInput -> GetBucketNotificationConfigurationOutput,
+        put_bucket_notification_configuration in events: PutBucketNotificationConfigurationInput -> PutBucketNotificationConfigurationOutput,
+        get_bucket_website in website: GetBucketWebsiteInput -> GetBucketWebsiteOutput,
+        put_bucket_website in website: PutBucketWebsiteInput -> PutBucketWebsiteOutput,
+        delete_bucket_website in website: DeleteBucketWebsiteInput -> DeleteBucketWebsiteOutput,
         get_object_attributes in get: GetObjectAttributesInput -> GetObjectAttributesOutput,
         get_object_tagging in tags: GetObjectTaggingInput -> GetObjectTaggingOutput,
         put_object_tagging in tags: PutObjectTaggingInput -> PutObjectTaggingOutput,

@@ -23,16 +23,19 @@ mod acl;
 mod attributes;
 mod auth;
 mod config;
+mod console;
 mod cors;
 mod describe;
 mod digest;
 mod encryption;
 mod error;
+mod events;
 mod exchange;
 mod form;
 mod front;
 mod gateway;
 mod hashing;
+mod iam;
 mod incoming;
 mod level;
 mod lifecycle;
@@ -46,6 +49,7 @@ mod payload;
 mod policy;
 mod preconditions;
 mod prefetch;
+mod query;
 mod rates;
 mod requests;
 mod seal;
@@ -58,13 +62,16 @@ mod sts;
 mod target;
 mod tls;
 mod version;
+mod website;
 mod xml;
 
-// These two serve other crates of Nacre, and can change in any release.
+// These serve other crates of Nacre, and can change in any release.
 #[doc(hidden)]
 pub mod archive;
 #[doc(hidden)]
 pub mod replication;
+#[doc(hidden)]
+pub mod teams;
 
 pub use access_log::AccessLog;
 pub use config::Config;
@@ -75,7 +82,7 @@ pub use origin::Network;
 pub use policy::check_key_policy;
 pub use seal::reseal::{has_secrets, reseal};
 pub use seal::{KeyPair, Seal, SealError};
-pub use server::Server;
+pub use server::{Endpoint, Server};
 pub use shared::{SharedState, Transport};
 pub use tls::Certificates;
 

@@ -128,6 +128,8 @@ const RESTORES: Names = &["x-amz-optional-object-attributes"];
 /// AWS no longer requires the token.
 const LOCK_TOKEN: Names = &["x-amz-bucket-object-lock-token"];
 const REPLICA: Names = &[crate::replication::REPLICA, crate::replication::CHANGED];
+/// No test event is ever sent.
+const NO_TEST_EVENT: Names = &["x-amz-skip-destination-validation"];
 const SELF_ACCESS: Names = &["x-amz-confirm-remove-self-bucket-access"];
 const TRANSITIONS: Names = &["x-amz-transition-default-minimum-object-size"];
 
@@ -220,6 +222,11 @@ operations! {
         [CHECKSUMS LOCK_TOKEN];
     DeleteBucketReplication DELETE Bucket ["replication"] PutReplicationConfiguration Empty [] [];
 
+    GetBucketNotificationConfiguration GET Bucket ["notification"] GetBucketNotification Empty [] [];
+    PutBucketNotificationConfiguration PUT Bucket ["notification"] PutBucketNotification Document [] [CHECKSUMS NO_TEST_EVENT];
+    GetBucketWebsite GET Bucket ["website"] GetBucketWebsite Empty [] [];
+    PutBucketWebsite PUT Bucket ["website"] PutBucketWebsite Document [] [CHECKSUMS];
+    DeleteBucketWebsite DELETE Bucket ["website"] DeleteBucketWebsite Empty [] [];
     ListObjects GET Bucket [] ListBucket Empty
         ["delimiter" "encoding-type" "marker" "max-keys" "prefix"] [RESTORES];
     ListObjectsV2 GET Bucket ["list-type"] ListBucket Empty
@@ -270,7 +277,7 @@ operations! {
         ["max-parts" "part-number-marker"] [SSE_C];
 }
 
-/// A request to STS as policy conditions see it. It is not routed by the table, and its `action` is
+/// A request to STS or IAM as policy conditions see it. It is not routed by the table, and its `action` is
 /// not checked.
 pub const ASSUME_ROLE: &Operation = &Operation {
     name: "AssumeRole",
@@ -282,6 +289,14 @@ pub const ASSUME_ROLE: &Operation = &Operation {
     query: &[],
     headers: &[],
 };
+
+/// The simplest operation that needs an action.
+pub fn plainest(action: Action) -> &'static Operation {
+    ALL.iter()
+        .filter(|it| it.action == action)
+        .min_by_key(|it| it.selectors.len())
+        .unwrap_or(ASSUME_ROLE)
+}
 
 fn is_among(names: Names, header: &str) -> bool {
     names.iter().any(|name| *name == header || name.ends_with('-') && header.starts_with(name))

@@ -22,9 +22,11 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::{Sleep, sleep};
 
-/// Of a refused body, so much is read and dropped, so that its sender gets to read the reply.
-const DRAINED_BYTES_MAX: usize = 16 << 20;
+/// A refused body is read and dropped, because many senders read the reply only after it. They get
+/// this time, and more for each byte at the least rate.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+const DRAIN_BYTES_PER_MS_MIN: u64 = 16;
+const DRAIN_MS_MAX: u64 = 300_000;
 
 enum Framing {
     /// With the hash so far and the one that was signed, if one was.
@@ -45,6 +47,8 @@ struct State {
     /// The client waits for `100 Continue`, which the first read sends.
     awaits_continue: bool,
     received: u64,
+    /// The connection is not idle while this exists.
+    _busy: Rc<()>,
 }
 
 /// A handle of a request's body.
@@ -58,10 +62,16 @@ fn number(headers: &HeaderMap, name: &str) -> S3Result<Option<u64>> {
 
 impl Payload {
     /// A body that fails when no byte comes for `timeout`.
-    pub fn new(incoming: Incoming, headers: &HeaderMap, timeout: Duration) -> Payload {
+    pub fn new(
+        incoming: Option<Incoming>,
+        headers: &HeaderMap,
+        timeout: Duration,
+        busy: Rc<()>,
+    ) -> Payload {
         Payload(Rc::new(RefCell::new(State {
-            length: incoming.size_hint().exact(),
-            incoming: Some(incoming),
+            length: incoming.as_ref().and_then(|body| body.size_hint().exact()),
+            incoming,
+            _busy: busy,
             framing: Framing::Plain(None),
             ready: VecDeque::new(),
             trailers: HeaderMap::new(),
@@ -135,14 +145,22 @@ impl Payload {
             return false;
         }
         let is_small = rest.size_hint().exact().is_some_and(|left| left <= 64 << 10);
-        tokio::task::spawn_local(tokio::time::timeout(DRAIN_TIMEOUT, async move {
-            let mut drained = 0;
-            while drained < DRAINED_BYTES_MAX
-                && let Some(Ok(frame)) = rest.frame().await
+        let (own, stall) = (self.clone(), state.timeout);
+        tokio::task::spawn_local(async move {
+            let (began, mut drained) = (tokio::time::Instant::now(), 0);
+            let left = |drained| {
+                (DRAIN_TIMEOUT
+                    + Duration::from_millis(DRAIN_MS_MAX.min(drained / DRAIN_BYTES_PER_MS_MIN)))
+                .saturating_sub(began.elapsed())
+            };
+            while drained <= crate::incoming::BODY_BYTES_MAX
+                && let Ok(Some(Ok(frame))) =
+                    tokio::time::timeout(left(drained).min(stall), rest.frame()).await
             {
-                drained += frame.data_ref().map_or(0, Bytes::len);
+                drained += frame.data_ref().map_or(0, Bytes::len) as u64;
             }
-        }));
+            drop(own);
+        });
         is_small
     }
 }

@@ -9,6 +9,7 @@ pub mod encryption;
 pub mod get;
 pub mod lifecycle;
 pub mod list;
+mod list_metadata;
 pub mod locks;
 pub mod put;
 pub mod replication;

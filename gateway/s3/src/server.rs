@@ -11,7 +11,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use nacre_bucket::Store;
 use nacre_gateway::listener::{ACCEPT_RETRY, ListenError, tune_tcp};
-use socket2::{Domain, Protocol, SockRef, Type};
+use socket2::{Domain, Protocol, SockFilter, SockRef, Type};
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -26,6 +26,18 @@ use tokio_rustls::server::TlsStream;
 
 /// How long requests have to end once the server stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+/// Proxies and load balancers keep an idle connection for up to 600 s, and must close it first.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(620);
+/// After a stop, handshakes get this long to complete, and open connections to send a last request.
+const HANDSHAKE_GRACE: Duration = Duration::from_millis(200);
+const REQUEST_GRACE: Duration = Duration::from_secs(2);
+/// A socket filter that drops TCP segments with the SYN flag, which is bit 2 of byte 13.
+const DROP_SYN: [SockFilter; 4] = [
+    SockFilter::new(0x30, 0, 0, 13),
+    SockFilter::new(0x45, 0, 1, 2),
+    SockFilter::new(0x06, 0, 0, 0),
+    SockFilter::new(0x06, 0, 0, u32::MAX),
+];
 /// What a stranger's unfinished request may hold in memory. The front names smaller excesses.
 const HEAD_BYTES_MAX: usize = 32 << 10;
 /// What a connection reads at once, and so holds when its client stalls.
@@ -37,6 +49,16 @@ const HEADERS_MAX: usize = 240;
 const BACKLOG: i32 = 1024;
 const TLS_HANDSHAKE_RECORD: u8 = 0x16;
 const NOT_TLS: &str = "<Error><Code>InvalidRequest</Code><Message>this port serves HTTPS: use an https:// endpoint</Message></Error>";
+
+/// What an address serves.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub enum Endpoint {
+    #[default]
+    S3,
+    Console,
+    Website,
+}
 
 /// See the crate's description. Runs on a `LocalSet`.
 pub struct Server {
@@ -76,10 +98,25 @@ impl Server {
     /// Listens, and answers on which address. Several servers may share one: each gets some of the
     /// connections.
     pub fn listen(&self, address: SocketAddr) -> Result<SocketAddr, ListenError> {
+        self.listen_as(address, Endpoint::S3)
+    }
+
+    /// The same for any kind of endpoint.
+    #[inline(never)]
+    pub fn listen_as(
+        &self,
+        address: SocketAddr,
+        endpoint: Endpoint,
+    ) -> Result<SocketAddr, ListenError> {
         let failed = |source| ListenError::Tcp { address: address.to_string(), source };
         let listener = bind(address).map_err(failed)?;
         let local = listener.local_addr().map_err(failed)?;
-        tokio::task::spawn_local(accept(self.shared.clone(), listener, self.stopping.subscribe()));
+        tokio::task::spawn_local(accept(
+            self.shared.clone(),
+            listener,
+            endpoint,
+            self.stopping.subscribe(),
+        ));
         Ok(local)
     }
 
@@ -95,8 +132,8 @@ impl Server {
     /// Takes no more requests, and returns when those that are under way have been answered.
     pub async fn stop(&self) {
         self.stopping.send_replace(true);
-        let all = u32::try_from(self.shared.config.connections_max).unwrap_or(u32::MAX);
-        let ended = self.shared.connections.acquire_many(all);
+        // Each listener and connection has a receiver.
+        let ended = self.stopping.closed();
         if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() {
             tracing::warn!("some requests did not complete within {STOP_TIMEOUT:?} of shutdown");
         }
@@ -114,18 +151,31 @@ fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
-async fn accept(shared: Rc<Shared>, listener: TcpListener, mut stopping: watch::Receiver<bool>) {
+async fn accept(
+    shared: Rc<Shared>,
+    listener: TcpListener,
+    endpoint: Endpoint,
+    stopping: watch::Receiver<bool>,
+) {
+    // Closing a listener resets the connections in its queue. So it first ignores new ones, whose
+    // clients try again and reach another gateway on the same address.
+    let mut closing = pin!(async {
+        let _ = stopping.clone().wait_for(|stopping| *stopping).await;
+        let _ = SockRef::from(&listener).attach_filter(&DROP_SYN);
+        tokio::time::sleep(HANDSHAKE_GRACE).await;
+    });
     loop {
         let Ok(place) = shared.connections.clone().acquire_owned().await else { return };
         let accepted = tokio::select! {
+            biased;
             accepted = listener.accept() => accepted,
-            _ = stopping.wait_for(|stopping| *stopping) => return,
+            () = &mut closing => return,
         };
         match accepted {
             Ok((stream, _)) => {
                 let (shared, stopping) = (shared.clone(), stopping.clone());
                 tokio::task::spawn_local(async move {
-                    serve(shared, stream, stopping).await;
+                    serve(shared, stream, endpoint, stopping).await;
                     drop(place);
                 });
             }
@@ -137,18 +187,39 @@ async fn accept(shared: Rc<Shared>, listener: TcpListener, mut stopping: watch::
     }
 }
 
-async fn serve(shared: Rc<Shared>, stream: TcpStream, stopping: watch::Receiver<bool>) {
+async fn serve(
+    shared: Rc<Shared>,
+    stream: TcpStream,
+    endpoint: Endpoint,
+    stopping: watch::Receiver<bool>,
+) {
     // One that is gone already ends by itself.
     let _ = tune_tcp(&stream);
     let _ = SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
     let address = stream.peer_addr().ok().map(|address| address.ip().to_canonical());
     let Some(tls) = &shared.tls else {
-        return serve_http(&shared, stream, Origin { address, is_secure: false }, stopping).await;
+        return serve_http(
+            &shared,
+            stream,
+            Origin { address, is_secure: false },
+            Interim::new(endpoint, None),
+            stopping,
+        )
+        .await;
     };
     match tokio::time::timeout(shared.config.headers_timeout, handshake(tls, stream)).await {
         Ok(Ok(Some(stream))) => {
-            Box::pin(serve_http(&shared, stream, Origin { address, is_secure: true }, stopping))
-                .await
+            let is_old =
+                stream.get_ref().1.protocol_version() == Some(rustls::ProtocolVersion::TLSv1_2);
+            let interim = Interim::new(endpoint, Some(if is_old { "1.2" } else { "1.3" }));
+            Box::pin(serve_http(
+                &shared,
+                stream,
+                Origin { address, is_secure: true },
+                interim,
+                stopping,
+            ))
+            .await
         }
         Ok(Err(error)) => tracing::debug!("a TLS handshake failed: {error}"),
         Ok(Ok(None)) | Err(_) => {}
@@ -179,25 +250,37 @@ async fn serve_http(
     shared: &Shared,
     stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
     peer: Origin,
-    mut stopping: watch::Receiver<bool>,
+    interim: Interim,
+    stopping: watch::Receiver<bool>,
 ) {
-    let interim = Rc::new(Interim::default());
-    let socket = Socket::new(stream, interim.clone(), shared.config.body_timeout);
-    let interim = &*interim;
+    let interim = Rc::new(interim);
+    let socket = Socket::new(stream, interim.clone(), &shared.config);
+    let (interim, stopping) = (&*interim, &stopping);
     let answer = service_fn(move |request| async move {
-        Ok::<_, Infallible>(shared.front.answer(peer, interim, request).await)
+        let mut response = shared.front.answer(peer, interim, request).await;
+        // Idle connections leave room for new ones.
+        if *stopping.borrow()
+            || shared.connections.available_permits() < shared.config.connections_max / 10
+        {
+            response.headers_mut().insert("connection", http::HeaderValue::from_static("close"));
+        }
+        Ok::<_, Infallible>(response)
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .max_header_size(HEAD_BYTES_MAX)
         .max_buf_size(BUFFER_BYTES_MAX)
         .max_headers(HEADERS_MAX)
-        .header_read_timeout(shared.config.headers_timeout)
+        .header_read_timeout(IDLE_TIMEOUT)
         .serve_connection(TokioIo::new(socket), answer);
     let mut connection = pin!(connection);
+    let closing = async {
+        let _ = stopping.clone().wait_for(|stopping| *stopping).await;
+        tokio::time::sleep(REQUEST_GRACE).await;
+    };
     let ended = tokio::select! {
         ended = connection.as_mut() => ended,
-        _ = stopping.wait_for(|stopping| *stopping) => {
+        () = closing => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }

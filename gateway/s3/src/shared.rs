@@ -32,6 +32,12 @@ pub struct Transport {
     pub trusted_proxies: Vec<Network>,
     /// Accepts customer-provided keys over plain HTTP.
     pub sse_c_without_tls: bool,
+    /// `BUCKET.DOMAIN` is a bucket's website, for each of these.
+    pub website_domains: Vec<String>,
+    /// The S3 endpoint for the console's links. A `*` stands for the host by which that is reached.
+    pub public_url: String,
+    /// The name, media type and content of each of the console's files.
+    pub console_files: &'static [[&'static str; 3]],
 }
 
 /// The memory budget, rate limits, traffic counters, access log and certificate of a gateway.

@@ -91,7 +91,9 @@ impl Inner {
         let hoisted = hoist(&mut parts.headers, target, is_v2_link)?;
         let token = value(&parts.headers, "x-amz-security-token");
         let kind = if authorization.is_some() { "REST-HEADER" } else { "REST-QUERY-STRING" };
-        let (identity, signer) = if is_v2 && body_hash.is_none() {
+        let (identity, signer) = if parts.extensions.get() == Some(&crate::Endpoint::Console) {
+            (Box::pin(self.console_user(&parts.headers)).await?, None)
+        } else if is_v2 && body_hash.is_none() {
             if !is_v2_link && !self.config.old_signatures {
                 let text = "this gateway accepts Signature Version 2 only in presigned URLs and forms: use version 4";
                 return Err(s3_error!(AccessDenied, "{text}"));
@@ -104,8 +106,9 @@ impl Inner {
             let claim =
                 v4::Claim::of(parts, target, authorization.as_deref(), &hoisted, body_hash)?;
             let (identity, secret) = self.credential(&claim.access_key, token.as_deref()).await?;
+            let signed_ms = claim.signed_ms;
             let signer = claim.verify(parts, target, &secret)?;
-            (Identity { scheme: Some((v4::ALGORITHM, kind)), ..identity }, Some(signer))
+            (Identity { scheme: Some((v4::ALGORITHM, kind)), signed_ms, ..identity }, Some(signer))
         } else {
             (Identity::default(), None)
         };

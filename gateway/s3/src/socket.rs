@@ -1,4 +1,4 @@
-//! A client's connection under the HTTP server. It fails a write that the client does not read, and
+//! A client's connection under the HTTP server. It fails a stalled write or request head, and
 //! can send a `100 Continue` that hyper would leave out.
 
 use std::cell::Cell;
@@ -8,19 +8,40 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 
-/// Lets a request send `100 Continue` before its reply.
+/// What a connection shares with its requests.
 #[derive(Default)]
 pub struct Interim {
+    pub endpoint: crate::Endpoint,
+    pub tls_version: Option<&'static str>,
+    /// Each request holds a clone until its body and its reply have ended.
+    busy: Rc<()>,
+    /// When the unfinished head of a request has begun.
+    head_since: Cell<Option<Instant>>,
+
     unsent: Cell<&'static [u8]>,
     /// Part of an earlier reply may still be buffered.
     is_writing: Cell<bool>,
 }
 
 impl Interim {
+    pub fn new(endpoint: crate::Endpoint, tls_version: Option<&'static str>) -> Interim {
+        Interim {
+            endpoint,
+            tls_version,
+            head_since: Some(Instant::now()).into(),
+            ..Interim::default()
+        }
+    }
+
+    pub fn begin_request(&self) -> Rc<()> {
+        self.head_since.set(None);
+        self.busy.clone()
+    }
+
     /// For a request that expects it and has no body. Older versions of botocore misread the next
     /// reply on the connection without it.
     pub fn send_continue(&self) {
@@ -35,11 +56,14 @@ pub struct Socket<S> {
     interim: Rc<Interim>,
     timeout: Duration,
     stalled: Option<Pin<Box<Sleep>>>,
+    head_timeout: Duration,
+    head_timer: Option<Pin<Box<Sleep>>>,
 }
 
 impl<S: AsyncWrite + Unpin> Socket<S> {
-    pub fn new(stream: S, interim: Rc<Interim>, timeout: Duration) -> Socket<S> {
-        Socket { stream, interim, timeout, stalled: None }
+    pub fn new(stream: S, interim: Rc<Interim>, config: &crate::Config) -> Socket<S> {
+        let (timeout, head_timeout) = (config.body_timeout, config.headers_timeout);
+        Socket { stream, interim, timeout, stalled: None, head_timeout, head_timer: None }
     }
 
     fn timed<T>(
@@ -78,7 +102,19 @@ impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
+        match self.interim.head_since.get() {
+            Some(since) if read.is_pending() => {
+                let timer = Box::pin(sleep_until(since + self.head_timeout));
+                ready!(self.head_timer.insert(timer).as_mut().poll(cx));
+                return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+            }
+            None if read.is_ready() && Rc::strong_count(&self.interim.busy) == 1 => {
+                self.interim.head_since.set(Some(Instant::now()))
+            }
+            _ => {}
+        }
+        read
     }
 }
 

@@ -1,191 +1,249 @@
-//! The Security Token Service: `AssumeRole` and `GetCallerIdentity`, as `POST /`.
+//! The Security Token Service.
 //!
-//! There are no roles. As in MinIO, a session has its caller's rights, limited by its `Policy`.
+//! As in MinIO, `AssumeRole` also works without a role: the session then has its caller's rights,
+//! limited by its `Policy`.
 
-use crate::access::Asker;
-use crate::auth::{Identity, Session};
-use crate::error::{custom, internal};
-use crate::exchange::Exchange;
-use crate::front::read_up_to;
+mod web_identity;
+
+use crate::access::{Asker, Context, Question};
+use crate::auth::{Identity, Loaded, RoleSession, Session};
+use crate::error::{custom, internal, of_iam};
 use crate::gateway::Inner;
-use crate::operations::ASSUME_ROLE;
-use crate::origin::Origin;
 use crate::seal::KeyPair;
-use crate::target::Target;
-use http::request::Parts;
-use http::{Response, StatusCode};
-use s3s::dto::{AssumeRoleOutput, AssumedRoleUser, Credentials};
-use s3s::xml::{SerResult, Serializer};
-use s3s::{Body, S3Error, S3Result, s3_error};
-use std::collections::BTreeMap;
-use std::rc::Rc;
+use nacre_iam::{Entity, Error, Kind, Parameters, Tags};
+use s3s::{S3Error, S3Result, s3_error};
+use serde_json::{Value, json};
 
-const NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";
-const BODY_BYTES_MAX: usize = 32 << 10;
+pub const ACTIONS: [&str; 4] =
+    ["AssumeRole", "AssumeRoleWithWebIdentity", "GetCallerIdentity", "GetSessionToken"];
 /// As in AWS. The policy travels in the token, with every request.
 const POLICY_BYTES_MAX: usize = 2048;
-const DURATIONS_S: std::ops::RangeInclusive<u64> = 900..=43_200;
-const DURATION_S_DEFAULT: u64 = 3600;
-const PARAMETERS: [&str; 6] =
-    ["Action", "Version", "DurationSeconds", "Policy", "RoleArn", "RoleSessionName"];
+/// Proxies commonly allow 8 KiB for a header.
+const TOKEN_BYTES_MAX: usize = 7 << 10;
+pub const SECONDS_MAX: u64 = 43_200;
+const SECONDS_DEFAULT: u64 = 3600;
 
-type Xml<'a> = Serializer<&'a mut Vec<u8>>;
-
-fn invalid(text: String) -> S3Error {
-    custom("ValidationError", 400, text)
+fn too_large(what: &str, most: usize) -> S3Error {
+    custom("PackedPolicyTooLarge", 400, format!("{what} exceeds {most} bytes"))
 }
 
-fn document(root: &str, content: impl FnOnce(&mut Xml<'_>) -> SerResult) -> Response<Body> {
-    let mut bytes = Vec::new();
-    Serializer::new(&mut bytes)
-        .element_with_ns(root, NAMESPACE, content)
-        .expect("writing to memory cannot fail");
-    let mut response = Response::new(Body::from(bytes));
-    response.headers_mut().insert("content-type", http::HeaderValue::from_static("text/xml"));
-    response
+/// A missing role gets the same error as one that does not trust the caller.
+fn untrusted(action: &str) -> S3Error {
+    s3_error!(AccessDenied, "sts:{action} is not allowed by the role's trust policy")
 }
 
-fn result(
-    action: &str,
-    id: &str,
-    content: impl FnOnce(&mut Xml<'_>) -> SerResult,
-) -> Response<Body> {
-    document(&format!("{action}Response"), |xml| {
-        content(xml)?;
-        xml.element("ResponseMetadata", |xml| xml.content("RequestId", id))
-    })
+/// A role that somebody wants to assume.
+pub struct Assumption<'a> {
+    pub account: &'a str,
+    pub loaded: &'a Loaded,
+    pub role: &'a Entity,
+    pub session_name: &'a str,
+}
+
+impl Assumption<'_> {
+    /// The session, if the role's trust policy allows these actions, and tags if there are any.
+    fn admit(
+        &self,
+        asker: &Asker,
+        actions: &[&str],
+        mut context: Context,
+        tags: Vec<(String, String)>,
+    ) -> S3Result<RoleSession> {
+        let Assumption { account, role, session_name, .. } = *self;
+        let mut session = RoleSession {
+            account: account.into(),
+            role_id: role.id.clone(),
+            name: session_name.into(),
+            provider: None,
+            facts: [("aws:tokenissuetime".into(), vec![nacre_iam::date(asker.now_ms)])].into(),
+        };
+        context.add("sts:RoleSessionName", session_name);
+        context.add_resource_tags(&role.tags);
+        for (key, value) in &tags {
+            context.add_request_tag(key, value);
+            session
+                .facts
+                .entry(format!("aws:principaltag/{}", key.to_lowercase()))
+                .or_default()
+                .push(value.clone());
+        }
+        for action in actions.iter().chain(tags.first().map(|_| &"sts:TagSession")) {
+            let question = Question::about(asker, action, [account, &role.arn(account)], &context);
+            asker.check_trust(account, &role.trust, question)?;
+        }
+        Ok(session)
+    }
+
+    fn describe(&self, session: &RoleSession) -> Value {
+        let arn = self.loaded.session(session).and_then(|member| member.arns.last().cloned());
+        json!({"Arn": arn, "AssumedRoleId": format!("{}:{}", session.role_id, session.name)})
+    }
+}
+
+impl Session {
+    /// A session that ends with its caller's key.
+    pub fn of(identity: &Identity) -> Session {
+        Session {
+            parent_key: identity.access_key.clone(),
+            parent_created_ms: identity.key_created_ms,
+            ..Session::default()
+        }
+    }
 }
 
 impl Inner {
     pub async fn sts(
         &self,
-        parts: Parts,
-        target: Target,
-        origin: Origin,
-        exchange: &Rc<Exchange>,
-    ) -> Response<Body> {
-        self.serve_sts(parts, target, origin, exchange).await.unwrap_or_else(|error| {
-            let mut response = document("ErrorResponse", |xml| {
-                xml.content("Error", &error)?;
-                xml.content("RequestId", exchange.id.as_str())
-            });
-            *response.status_mut() =
-                error.status_code().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-            response
-        })
-    }
-
-    async fn serve_sts(
-        &self,
-        mut parts: Parts,
-        mut target: Target,
-        origin: Origin,
-        exchange: &Rc<Exchange>,
-    ) -> S3Result<Response<Body>> {
-        let body = read_up_to(exchange.payload.clone(), BODY_BYTES_MAX, None).await?;
-        let hash = crate::signature::v4::sha256(&body);
-        let (identity, _) = self.authenticate(&mut parts, &mut target, Some(&hash)).await?;
-        let charge = self.admit(&identity, exchange).await?;
-        let user = identity
-            .user
-            .as_deref()
-            .ok_or_else(|| s3_error!(AccessDenied, "STS requires a signed request"))?;
-        let mut parameters = BTreeMap::new();
-        for (name, value) in form_urlencoded::parse(&body).into_owned().chain(target.query.clone())
-        {
-            if !PARAMETERS.contains(&name.as_str()) {
-                return Err(invalid(format!("the parameter '{name}' is not supported")));
-            }
-            if parameters.insert(name.clone(), value).is_some() {
-                return Err(invalid(format!("the parameter '{name}' is given twice")));
-            }
+        asker: &Asker,
+        action: &str,
+        parameters: &Parameters,
+    ) -> S3Result<Value> {
+        if action == "AssumeRoleWithWebIdentity" {
+            return self.assume_with_token(asker, parameters).await;
         }
-        match parameters.get("Action").map_or("", String::as_str) {
-            "AssumeRole" => {
-                exchange.facts.borrow_mut().operation = Some("AssumeRole");
-                let (headers, shared) = (parts.headers, exchange.clone());
-                let asker =
-                    Asker::new(identity, ASSUME_ROLE, target, headers, origin, shared, charge);
-                asker.check_assume_role(parameters.get("RoleArn").map_or("", String::as_str))?;
-                self.current_seal(true).await?;
-                let output = self.assume_role(&asker.identity, &parameters)?;
-                Ok(result("AssumeRole", &exchange.id, |xml| {
-                    xml.content("AssumeRoleResult", &output)
-                }))
-            }
-            "GetCallerIdentity" => {
-                exchange.facts.borrow_mut().operation = Some("GetCallerIdentity");
-                Ok(result("GetCallerIdentity", &exchange.id, |xml| {
-                    xml.element("GetCallerIdentityResult", |xml| {
-                        xml.content("Arn", crate::policy::arn_of(user).as_str())?;
-                        xml.content("UserId", user)?;
-                        xml.content("Account", user)
-                    })
-                }))
-            }
-            action => Err(custom(
-                "InvalidAction",
-                400,
-                format!(
-                    "the action '{action}' is not supported: use AssumeRole or GetCallerIdentity"
-                ),
-            )),
+        let (account, identity) = (asker.account()?, &asker.identity);
+        if action == "GetCallerIdentity" {
+            parameters.finish().map_err(of_iam)?;
+            let id =
+                identity.member.as_ref().map_or(account, |member| &member.facts["aws:userid"][0]);
+            return Ok(json!({"Arn": identity.arn(), "UserId": id, "Account": account}));
         }
-    }
-
-    fn assume_role(
-        &self,
-        identity: &Identity,
-        parameters: &BTreeMap<String, String>,
-    ) -> S3Result<AssumeRoleOutput> {
-        if identity.is_temporary {
+        if identity.session.is_some() {
             return Err(s3_error!(
                 AccessDenied,
                 "temporary credentials cannot request further ones"
             ));
         }
-        let seconds = parameters
-            .get("DurationSeconds")
-            .map_or(Some(DURATION_S_DEFAULT), |text| text.parse().ok());
-        let seconds = seconds.filter(|seconds| DURATIONS_S.contains(seconds));
-        let seconds =
-            seconds.ok_or_else(|| invalid("DurationSeconds must be from 900 to 43200".into()))?;
-        let policy =
-            parameters.get("Policy").map(|text| text.trim_start_matches('\u{feff}').to_string());
-        if let Some(policy) = &policy {
-            if policy.len() > POLICY_BYTES_MAX {
-                return Err(custom(
-                    "PackedPolicyTooLarge",
-                    400,
-                    format!("the policy exceeds {POLICY_BYTES_MAX} bytes"),
-                ));
-            }
-            crate::policy::check_key_policy(policy)
-                .map_err(|why| custom("MalformedPolicyDocument", 400, why))?;
+        if action == "AssumeRole" {
+            return self.assume(asker, parameters).await;
         }
+        asker.own_rights(&Question::about(
+            asker,
+            "sts:GetSessionToken",
+            [account, "*"],
+            &Context::default(),
+        ))?;
+        Ok(
+            json!({"Credentials": self.grant_session(Session::of(identity), account, SECONDS_MAX, parameters).await?}),
+        )
+    }
+
+    async fn assume(&self, asker: &Asker, parameters: &Parameters) -> S3Result<Value> {
+        let (mut context, mut tags, mut actions) =
+            (Context::default(), Tags::new(), vec!["sts:AssumeRole"]);
+        parameters.add_tags(&mut tags).map_err(of_iam)?;
+        // They pass to further sessions, which a session cannot request.
+        parameters.list("TransitiveTagKeys", "");
+        for name in ["ExternalId", "SourceIdentity"] {
+            parameters.get(name).inspect(|value| context.add(&format!("sts:{name}"), value));
+        }
+        actions.extend(parameters.get("SourceIdentity").map(|_| "sts:SetSourceIdentity"));
+        let (arn, session) =
+            (parameters.get("RoleArn").unwrap_or_default(), Session::of(&asker.identity));
+        let is_limited = parameters.get("Policy").is_some();
+        if let Some((account, _)) = nacre_iam::account_in(arn) {
+            let loaded = &*self.directory(account).await?;
+            if let Some(role) = loaded.directory.by_arn(account, Kind::Role, arn) {
+                let session_name = parameters.name("RoleSessionName", 64).map_err(of_iam)?;
+                let wanted = Assumption { account, loaded, role, session_name };
+                let admitted =
+                    wanted.admit(asker, &actions, context, tags.into_iter().collect())?;
+                let (user, session) =
+                    (wanted.describe(&admitted), Session { role: Some(admitted), ..session });
+                let credentials =
+                    self.grant_session(session, account, role.session_seconds, parameters).await?;
+                return Ok(json!({"AssumedRoleUser": user, "Credentials": credentials}));
+            }
+            if loaded.directory.has_had_roles && !(is_limited && arn.starts_with("arn:aws:iam:::"))
+            {
+                return Err(untrusted("AssumeRole"));
+            }
+        }
+        // Where roles are in use, a mistyped one must not yield all of the caller's rights.
+        let is_placeholder = is_limited || arn.is_empty() || arn.starts_with("arn:xxx:");
+        if !is_placeholder && self.directory(asker.name()).await?.directory.has_had_roles {
+            return Err(untrusted("AssumeRole"));
+        }
+        // It has no more rights than its key, so it needs no `Allow`. A `Deny` applies.
+        parameters.get("RoleSessionName").inspect(|name| context.add("sts:RoleSessionName", name));
+        asker.own_rights(&Question::about(
+            asker,
+            "sts:AssumeRole",
+            [asker.name(), arn],
+            &context,
+        ))?;
+        Ok(json!({
+            "AssumedRoleUser": {"Arn": asker.identity.arn(), "AssumedRoleId": asker.name()},
+            "Credentials": self.grant_session(session, asker.name(), SECONDS_MAX, parameters).await?,
+        }))
+    }
+
+    /// The statements of `Policy` and of all `PolicyArns`, as one policy.
+    async fn session_policy(
+        &self,
+        account: &str,
+        parameters: &Parameters,
+    ) -> S3Result<Option<String>> {
+        let given = parameters.get("Policy").map(|text| text.trim_start_matches('\u{feff}'));
+        if given.is_some_and(|text| text.len() > POLICY_BYTES_MAX) {
+            return Err(too_large("the policy", POLICY_BYTES_MAX));
+        }
+        given
+            .map_or(Ok(()), crate::check_key_policy)
+            .map_err(|why| of_iam(Error::malformed(why)))?;
+        let arns = parameters.list("PolicyArns", ".arn");
+        if arns.is_empty() {
+            return Ok(given.map(String::from));
+        }
+        Error::limit("PolicyArns", arns.len(), 10).map_err(of_iam)?;
+        let (loaded, mut texts) = (self.directory(account).await?, Vec::from_iter(given));
+        for arn in arns {
+            let policy = loaded.directory.by_arn(account, Kind::Policy, arn);
+            texts.push(
+                policy
+                    .ok_or_else(|| of_iam(Error::invalid(format!("there is no policy {arn}"))))?
+                    .document(),
+            );
+        }
+        let statements = |text| {
+            match serde_json::from_str::<Value>(text).unwrap_or_default()["Statement"].take() {
+                Value::Array(all) => all,
+                one => vec![one],
+            }
+        };
+        Ok(Some(
+            json!({"Statement": Vec::from_iter(texts.into_iter().flat_map(statements))})
+                .to_string(),
+        ))
+    }
+
+    /// Issues a session with the request's duration and policies.
+    async fn grant_session(
+        &self,
+        session: Session,
+        account: &str,
+        seconds_max: u64,
+        parameters: &Parameters,
+    ) -> S3Result<Value> {
+        let seconds = parameters.number("DurationSeconds", 900..=seconds_max).map_err(of_iam)?;
+        let policy = self.session_policy(account, parameters).await?;
+        parameters.finish().map_err(of_iam)?;
+        let until_ms = self.now_ms() + seconds.unwrap_or(SECONDS_DEFAULT) * 1000;
+        let [key, secret, token] = self.issue(Session { policy, until_ms, ..session }).await?;
+        Ok(
+            json!({"AccessKeyId": key, "SecretAccessKey": secret, "SessionToken": token, "Expiration": nacre_iam::date(until_ms)}),
+        )
+    }
+
+    /// A new access key, its secret and its token.
+    pub async fn issue(&self, session: Session) -> S3Result<[String; 3]> {
         let failed = |error: crate::SealError| internal(&error.to_string());
         let KeyPair { access_key, secret_key } = KeyPair::generate().map_err(failed)?;
-        let until_ms = self.now_ms() + seconds * 1000;
-        let session = Session {
-            parent_key: identity.access_key.clone(),
-            parent_created_ms: identity.key_created_ms,
-            secret_key,
-            until_ms,
-            policy,
-        };
-        let user = identity.account();
-        Ok(AssumeRoleOutput {
-            assumed_role_user: Some(AssumedRoleUser {
-                arn: crate::policy::arn_of(user),
-                assumed_role_id: user.into(),
-            }),
-            credentials: Some(Credentials {
-                session_token: session.token(&self.seal.borrow().1, &access_key).map_err(failed)?,
-                access_key_id: access_key,
-                expiration: crate::version::time(until_ms),
-                secret_access_key: session.secret_key,
-            }),
-            ..AssumeRoleOutput::default()
-        })
+        let session = Session { secret_key, ..session };
+        let token = session.token(&*self.current_seal(true).await?, &access_key).map_err(failed)?;
+        match token.len() <= TOKEN_BYTES_MAX {
+            true => Ok([access_key, session.secret_key, token]),
+            false => Err(too_large("the token with these policies and tags", TOKEN_BYTES_MAX)),
+        }
     }
 }

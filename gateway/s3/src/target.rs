@@ -35,15 +35,27 @@ fn bucket_in_host(host: &str, domains: &[String]) -> Option<String> {
     (!shortest.is_empty()).then(|| shortest.into())
 }
 
+fn host(parts: &Parts) -> &str {
+    parts.headers.get(http::header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default()
+}
+
+/// The bucket whose website a request is for. On an address for websites, any host names one.
+pub fn website(parts: &Parts, domains: &[String], is_only_use: bool) -> Option<String> {
+    let named = domains.first().and_then(|_| bucket_in_host(host(parts), domains));
+    named.or_else(|| is_only_use.then(|| host_name(host(parts))))
+}
+
 impl Target {
     pub fn parse(parts: &Parts, domains: &[String]) -> S3Result<Target> {
+        Target::in_bucket(parts, bucket_in_host(host(parts), domains))
+    }
+
+    pub fn in_bucket(parts: &Parts, of_host: Option<String>) -> S3Result<Target> {
         let path = percent_encoding::percent_decode_str(parts.uri.path()).decode_utf8();
         let path = path.map_err(|_| s3_error!(InvalidURI, "the path is not valid UTF-8"))?;
         let rest = path
             .strip_prefix('/')
             .ok_or_else(|| s3_error!(InvalidURI, "the path must begin with /"))?;
-        let host = parts.headers.get(http::header::HOST).and_then(|host| host.to_str().ok());
-        let of_host = host.and_then(|host| bucket_in_host(host, domains));
         let (bucket, key) = match &of_host {
             Some(bucket) => (bucket.as_str(), rest),
             None => rest.split_once('/').unwrap_or((rest, "")),

@@ -51,6 +51,16 @@ fn children(parent: &str) -> Option<&'static [&'static str]> {
         "LifecycleConfiguration" | "OwnershipControls" | "ServerSideEncryptionConfiguration" => {
             &["Rule"]
         }
+        "NotificationConfiguration" => &[
+            "CloudFunctionConfiguration",
+            "EventBridgeConfiguration",
+            "QueueConfiguration",
+            "TopicConfiguration",
+        ],
+        "RoutingRules" => &["RoutingRule"],
+        "WebsiteConfiguration" => {
+            &["ErrorDocument", "IndexDocument", "RedirectAllRequestsTo", "RoutingRules"]
+        }
         "ObjectLockConfiguration" => &["ObjectLockEnabled", "Rule"],
         "PublicAccessBlockConfiguration" => {
             &["BlockPublicAcls", "BlockPublicPolicy", "IgnorePublicAcls", "RestrictPublicBuckets"]

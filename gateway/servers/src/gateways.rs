@@ -1,14 +1,13 @@
 //! What each kind of gateway pushes, and under which name.
 
 use nacre_client::Cluster;
-use nacre_metrics::{Source, table};
+use nacre_metrics::{Samples, Source, table};
 use nacre_net::host::host_name;
 use nacre_node::{Condition, Devices as _, NodeGroup};
-use nacre_s3::SharedState;
+
 use nacre_telemetry::metrics::Pusher;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 /// `HOST:PORT` of the first address, or else `HOST:PATH`.
 fn name(addresses: &[SocketAddr], path: Option<&Path>) -> String {
@@ -17,11 +16,16 @@ fn name(addresses: &[SocketAddr], path: Option<&Path>) -> String {
     format!("{}:{}", host_name(), port.or_else(path).unwrap_or_default())
 }
 
-pub fn s3(cluster: Cluster, listen: &[SocketAddr], pool: &str, state: Arc<SharedState>) -> Pusher {
+pub fn s3(
+    cluster: Cluster,
+    listen: &[SocketAddr],
+    pool: &str,
+    collect: impl Fn(&mut Samples) + 'static,
+) -> Pusher {
     let pool = pool.to_owned();
     Pusher::start(cluster, Source::S3, &name(listen, None), move |samples| {
         samples.add(table::ceph_rgw_metadata, &[&host_name(), &pool], 1);
-        state.collect_metrics(samples);
+        collect(samples);
     })
 }
 

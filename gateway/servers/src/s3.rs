@@ -2,7 +2,10 @@
 
 mod background;
 pub(crate) mod certificate;
+mod delivery;
+pub mod integrations;
 pub mod serve;
+pub(crate) mod usage;
 
 use nacre_admin::pool::Create;
 use nacre_bucket::{DAY, Gc, Store};

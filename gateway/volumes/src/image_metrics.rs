@@ -4,16 +4,21 @@ use crate::image_spec::ImageSpec;
 use nacre_metrics::{Samples, Totals, table};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 /// Open images beyond this number share one row, whose labels are empty.
 const IMAGES_MAX: usize = 200;
 /// A closed image is collected this often, a minute in all, so that its last values are scraped.
 const COLLECTIONS_AFTER_CLOSE: u32 = 12;
+const FIRST_COUNT_AFTER: Duration = Duration::from_secs(20);
+const COUNT_PERIOD: Duration = Duration::from_secs(900);
 
 #[derive(Default)]
 pub(crate) struct ImageIo {
     pub reads: Totals,
     pub writes: Totals,
+    /// Its size and the bytes that it uses.
+    space: Option<[u64; 2]>,
     collections_since_close: u32,
 }
 
@@ -25,6 +30,21 @@ pub(crate) static METRICS: ImageMetrics = ImageMetrics(Mutex::new(BTreeMap::new(
 /// Adds the I/O counters of the images that this process serves.
 pub fn collect_metrics(samples: &mut Samples) {
     METRICS.collect(samples);
+}
+
+/// Counts an image's space until the future is dropped. That costs a request for each PG, so images
+/// that are open only briefly are not counted.
+pub(crate) async fn count_space(image: &nacre_client::image::Image) {
+    let mut pause = FIRST_COUNT_AFTER;
+    loop {
+        tokio::time::sleep(std::mem::replace(&mut pause, COUNT_PERIOD)).await;
+        let key = (image.pool().path(), image.info().name);
+        let Some(row) = lock(&METRICS.0).get(&key).cloned() else { continue };
+        let usage = image.usage().await.ok().filter(|usage| usage.unknown_objects == 0);
+        lock(&row).space = usage.map(|it| {
+            [it.size, it.bytes + it.snapshots.iter().map(|(_, bytes)| bytes).sum::<u64>()]
+        });
+    }
 }
 
 /// Counters stay usable after a panic.
@@ -58,7 +78,13 @@ impl ImageMetrics {
         });
         for ((pool, image), row) in lock(&self.0).iter() {
             let (pool, namespace) = pool.split_once('/').unwrap_or((pool, ""));
-            let ImageIo { reads, writes, .. } = &*lock(row);
+            let ImageIo { reads, writes, space, .. } = &*lock(row);
+            for (metric, value) in [table::nacre_image_size_bytes, table::nacre_image_used_bytes]
+                .iter()
+                .zip(space.iter().flatten())
+            {
+                samples.add_u64(metric, &[pool, namespace, image], *value);
+            }
             for (metric, value) in [
                 (table::ceph_rbd_read_ops, reads.count()),
                 (table::ceph_rbd_read_bytes, reads.bytes),

@@ -116,12 +116,15 @@ impl Open {
     fn new(image: Image, connection: Option<Connection>, size: &Rc<watch::Sender<u64>>) -> Open {
         let (following, size) = (image.clone(), size.clone());
         let follow = tokio::task::spawn_local(async move {
-            loop {
-                size.send_if_modified(|size| {
-                    std::mem::replace(size, following.size()) != following.size()
-                });
-                following.follow_next().await;
-            }
+            let follow = async {
+                loop {
+                    size.send_if_modified(|size| {
+                        std::mem::replace(size, following.size()) != following.size()
+                    });
+                    following.follow_next().await;
+                }
+            };
+            futures_util::future::join(follow, crate::image_metrics::count_space(&following)).await;
         });
         Open { image, follow, connection }
     }

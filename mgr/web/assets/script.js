@@ -1,5 +1,5 @@
 // @ts-check
-// Refreshes the page in place, previews an action's command, and copies commands.
+// Refreshes the page in place, sorts tables, previews an action's command, and copies commands.
 // Every page also works without this script.
 "use strict";
 
@@ -58,6 +58,60 @@ function showOutdated(since) {
   if (health && since) health.textContent = "Unknown";
 }
 
+/** @type {Record<string, number>} */
+const UNITS = { KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40, PiB: 2 ** 50, ms: 1e3, s: 1e6 };
+
+/**
+ * Compares two cells: as quantities if both are, and otherwise as text with numbers in it.
+ * @param {string[]} texts
+ * @returns {number}
+ */
+function compare(texts) {
+  const [one, other] = texts.map((text) => {
+    const match = /^([\d,]+(?:\.\d+)?)(?: (\w*)|%|$)/.exec(text);
+    return match ? Number(match[1].replaceAll(",", "")) * (UNITS[match[2]] ?? 1) : NaN;
+  });
+  return one - other || texts[0].localeCompare(texts[1], undefined, { numeric: true });
+}
+
+/**
+ * @param {HTMLTableCellElement} heading
+ * @returns {void}
+ */
+function sortBy(heading) {
+  const table = heading.closest("table");
+  const sign = heading.ariaSort === "ascending" ? -1 : 1;
+  table?.querySelector("[aria-sort]")?.removeAttribute("aria-sort");
+  heading.ariaSort = sign > 0 ? "ascending" : "descending";
+  table?.tBodies[0].append(...[...table.tBodies[0].rows].sort((...rows) =>
+    sign * compare(rows.map((row) => row.cells[heading.cellIndex]?.textContent?.trim() ?? ""))));
+}
+
+/**
+ * Turns headings into buttons. Rows keep their places in a table that is sorted or under the pointer.
+ * @param {Document} page
+ * @returns {void}
+ */
+function prepareTables(page) {
+  /** @type {(table: Element) => string | null | undefined} */
+  const name = (table) => table.parentElement?.getAttribute("aria-label");
+  for (const table of page.querySelectorAll("table")) {
+    const shown = [...document.querySelectorAll("table")].find((one) => name(one) === name(table));
+    table.querySelectorAll("th").forEach((heading, at) => {
+      if (!heading.textContent || heading.textContent === "Actions") return;
+      const properties = { textContent: heading.textContent, title: "Sort the rows of this page" };
+      heading.replaceChildren(Object.assign(page.createElement("button"), properties));
+      const order = shown?.querySelectorAll("th")[at]?.ariaSort;
+      if (order) heading.setAttribute("aria-sort", order);
+    });
+    if (!shown || !(shown.querySelector("[aria-sort]") || shown.matches(":hover"))) continue;
+    const places = new Map([...shown.tBodies[0].rows].map((row, at) => [row.cells[0].textContent, at]));
+    /** @type {(row: HTMLTableRowElement) => number} */
+    const place = (row) => places.get(row.cells[0].textContent) ?? shown.rows.length;
+    table.tBodies[0].append(...[...table.tBodies[0].rows].sort((a, b) => place(a) - place(b)));
+  }
+}
+
 /** @returns {Promise<never>} */
 async function refresh() {
   let updated = new Date();
@@ -74,6 +128,7 @@ async function refresh() {
       const page = await load(location.href);
       // Rows can move, and the focus must stay with its link.
       const focused = document.activeElement?.getAttribute("href");
+      prepareTables(page);
       update(document.body, page.body);
       if (focused && document.activeElement?.getAttribute("href") !== focused) {
         const link = [...document.links].find((one) => one.getAttribute("href") === focused);
@@ -127,4 +182,10 @@ document.addEventListener("click", async ({ target }) => {
   target.textContent = "Copied";
 });
 
+document.addEventListener("click", ({ target }) => {
+  const heading = target instanceof HTMLButtonElement && target.closest("th");
+  if (heading) sortBy(heading);
+});
+
+prepareTables(document);
 if (document.body.hasAttribute("data-live")) refresh();

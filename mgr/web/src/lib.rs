@@ -12,6 +12,7 @@ mod format;
 mod guard;
 mod history;
 mod layout;
+mod openid;
 mod pages;
 mod query;
 mod runner;

@@ -5,6 +5,7 @@ pub mod action;
 mod buckets;
 mod filesystems;
 mod findings;
+mod gateways;
 mod hosts;
 mod images;
 mod jobs;
@@ -14,6 +15,8 @@ mod log;
 mod overview;
 mod pgs;
 mod pools;
+mod schedules;
+mod settings;
 
 use crate::layout::Page;
 use crate::view::View;
@@ -29,6 +32,9 @@ pub async fn render(view: &View<'_>, path: &str) -> Page {
         "image" => images::one(view).await,
         "filesystems" => Some(filesystems::list(view).await),
         "buckets" => Some(buckets::list(view).await),
+        "gateways" => Some(gateways::list(view).await),
+        "schedules" => Some(schedules::list(view).await),
+        "settings" => Some(settings::list(view).await),
         "pgs" => Some(pgs::list(view).await),
         "pg" => pgs::one(view).await,
         "latency" => Some(latency::page(view).await),

@@ -4,6 +4,7 @@ use crate::actions::Action;
 use crate::cache::Cache;
 use crate::client::Clients;
 use crate::history::{History, IDLE_PERIOD, Sample};
+use crate::openid::{Admit, OpenId};
 use crate::query::{Query, link};
 use crate::runner::Run;
 use crate::sessions::{Principal, SecretTable, Session, digest, secret};
@@ -64,6 +65,7 @@ pub struct Dashboard {
     password_waiters: Semaphore,
     password_turn: Semaphore,
     password_check: RefCell<Option<PasswordCheck>>,
+    openid: OnceCell<OpenId>,
     sessions: SecretTable<Session>,
     clients: Clients,
     run_slots: Arc<Semaphore>,
@@ -90,6 +92,7 @@ impl Dashboard {
             password_waiters: Semaphore::new(PASSWORD_WAITERS_MAX),
             password_turn: Semaphore::new(1),
             password_check: RefCell::default(),
+            openid: OnceCell::new(),
             sessions: SecretTable::new(SESSION_LIFETIME),
             clients: Clients::default(),
             run_slots: Arc::new(Semaphore::new(RUNS_MAX)),
@@ -114,6 +117,37 @@ impl Dashboard {
     /// For [`Mode::Password`]: `check` returns the principal if the password is right.
     pub fn set_password_check(&self, check: impl Fn(&str) -> Option<Principal> + 'static) {
         self.password_check.replace(Some(Box::new(check)));
+    }
+
+    /// Offers OpenID logins while `dir` has their settings. `admit` turns a role's entity into a principal.
+    pub fn set_openid(&self, dir: &std::path::Path, admit: Admit) {
+        self.openid.get_or_init(|| OpenId::new(dir, admit));
+    }
+
+    fn openid(&self) -> Option<&OpenId> {
+        self.openid.get().filter(|openid| openid.file.exists())
+    }
+
+    /// A cookie holds the attempt's secret, so that only the browser that began it can finish it.
+    async fn login_with_openid(
+        &self,
+        openid: &OpenId,
+        request: &Request,
+        query: &Query,
+    ) -> anyhow::Result<Response> {
+        let name = format!("{}-openid", self.cookie_name);
+        anyhow::ensure!(query.get("error").is_empty(), "The provider has refused the login");
+        if query.get("code").is_empty() {
+            let secret = secret() + &secret();
+            let page = redirect(&openid.begin(&secret).await?);
+            return Ok(self.with_named_cookie(page, &name, &secret, CODE_LIFETIME));
+        }
+        let Some(secret) = guard::cookies(request, &name).next() else {
+            anyhow::bail!("This login has expired: try again")
+        };
+        Ok(self.start_session(
+            openid.finish(secret, query.get("code"), query.get("state")).await?.into(),
+        ))
     }
 
     async fn background(self: Rc<Dashboard>, credentials: Credentials) {
@@ -161,6 +195,12 @@ impl Dashboard {
         }
         let in_url = request.uri().query().unwrap_or_default().as_bytes();
         let query = Query::parse(if is_post { request.body() } else { in_url });
+        if path == "openid"
+            && let Some(openid) = self.openid()
+        {
+            let done = self.login_with_openid(openid, request, &query).await;
+            return done.unwrap_or_else(|error| self.login_page(&format!("{error:#}")));
+        }
         if path == "login" {
             return match (has_password, is_post) {
                 (true, true) => self.login_with_password(request, query.get("password")).await,
@@ -251,14 +291,24 @@ impl Dashboard {
     }
 
     fn login_page(&self, heading: &str) -> Response {
-        html(StatusCode::UNAUTHORIZED, layout::login(self.mode, heading))
+        html(StatusCode::UNAUTHORIZED, layout::login(self.mode, heading, self.openid().is_some()))
     }
 
     /// `Lax`, because a link from a ticket or an alert must open the page. No GET changes anything.
     fn with_cookie(&self, response: Response, value: &str, lifetime: Duration) -> Response {
+        self.with_named_cookie(response, &self.cookie_name, value, lifetime)
+    }
+
+    fn with_named_cookie(
+        &self,
+        response: Response,
+        name: &str,
+        value: &str,
+        lifetime: Duration,
+    ) -> Response {
         let is_https = matches!(self.mode, Mode::Monitor | Mode::Password { https: true });
         let secure = if is_https { "; Secure" } else { "" };
-        let (name, seconds) = (&self.cookie_name, lifetime.as_secs());
+        let seconds = lifetime.as_secs();
         let cookie = format!("{name}={value}; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
         with_header(response, header::SET_COOKIE, &cookie)
     }

@@ -26,12 +26,21 @@ impl Query {
         if let Query::Released(question) = self { Some(question) } else { None }
     }
 
+    pub fn later(&self) -> Option<&LaterQuestion> {
+        if let Query::Later(question) = self { Some(question) } else { None }
+    }
+
     pub fn permit(&self, state: &Service, entity: &EntityName) -> Result<(), Failure> {
         match self {
             Query::Released(question) => super::permit_question(state, entity, question),
             Query::Later(LaterQuestion::GetRootKeys(asked)) => {
                 let first = Question::S3RootKey(GetRootKey { pool: asked.pool.clone() });
                 super::permit_question(state, entity, &first)
+            }
+            Query::Later(LaterQuestion::S3ReportEvents(report))
+                if super::s3::is_gateway(state, entity, &report.pool) =>
+            {
+                Ok(())
             }
             // Its answer depends on the sender, who need only be known.
             Query::Later(question @ LaterQuestion::GetDiskKeys(_)) => {

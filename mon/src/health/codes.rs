@@ -330,6 +330,10 @@ codes! {
         "An S3 gateway's HTTPS certificate expires within 14 days, or its new files cannot be used"
         "Once it has expired, clients refuse to connect"
         "write a valid certificate and key to the files of `--tls-cert` and `--tls-key`; the gateway reloads them";
+    S3_EVENTS_DELAYED Warning "guide/s3-events.md#when-a-receiver-fails"
+        "A webhook refuses the events of a bucket, or does not reply"
+        "They are kept in the bucket's index, which grows until they are delivered"
+        "repair the receiver, or drop its events with `nacre s3 webhook rm`";
     S3_GC_FAILED Warning "operations/s3.md#garbage-collection"
         "The last pass of garbage collection or of lifecycle rules failed in some buckets"
         "Space is not freed, and objects do not expire, in those buckets"

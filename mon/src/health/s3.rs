@@ -32,6 +32,11 @@ pub(super) fn reported(context: &Context<'_>, found: &mut Found) {
             "an S3 gateway's certificate needs attention",
             reports.certificates(context.now),
         ),
+        (
+            &codes::S3_EVENTS_DELAYED,
+            "S3 events cannot be delivered",
+            reports.delayed_events(context.now),
+        ),
         (&codes::S3_GC_FAILED, "S3 garbage collection fails in some buckets", items(failed)),
         (&codes::S3_GC_STALE, "S3 garbage collection is overdue", items(stale)),
         (

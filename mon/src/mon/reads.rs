@@ -92,6 +92,11 @@ impl Mon {
         if let (Ok(()), Some(Question::S3Report(report))) = (&permitted, question) {
             leader.memory.s3_reports.receive(now, &self.service.osdmap, report);
         }
+        if let (Ok(()), Some(nacre_admin::table::LaterQuestion::S3ReportEvents(report))) =
+            (&permitted, read.question.later())
+        {
+            leader.memory.s3_reports.receive_events(now, &self.service.osdmap, report);
+        }
         let frame = Frame {
             now,
             wall_ms: self.wall_ms(now),

@@ -166,3 +166,13 @@ fn a_command_that_came_too_early_succeeds_under_the_same_id() {
         world.run(RECONNECT_TIME);
     }
 }
+
+#[test]
+fn undelivered_events_show_in_health() {
+    let mut world = with_gateway();
+    for delayed in [vec!["bucket 'b'"], vec![]] {
+        let report = json!({"prefix": "s3 report-events", "pool": "p", "delayed": delayed});
+        assert_eq!(code(&mut world, GATEWAY, &report), 0);
+        assert_eq!(check(&mut world, "S3_EVENTS_DELAYED").is_empty(), delayed.is_empty());
+    }
+}

@@ -38,6 +38,9 @@ pub enum ExplainCommand {
         "nacre explain fs files /index.html --subvolume web",
     ))]
     Fs(FsArgs),
+    /// Show which statement of which policy allows or denies an S3 request.
+    #[command(after_help = examples!("nacre explain s3 GetObject photos/a.jpg --as alice/user/bob"))]
+    S3(super::s3::explain::Args),
 }
 
 #[derive(Args)]
@@ -73,6 +76,7 @@ impl ExplainCommand {
             ExplainCommand::Osd { osd } => Question::Osd(osd),
             ExplainCommand::Mon => Question::Monitors,
             ExplainCommand::Op(args) => args.question()?,
+            ExplainCommand::S3(args) => return args.run(context),
             ExplainCommand::Fs(args) => return args.run(context),
         };
         let mut answer = context

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod buckets;
+pub mod explain;
 mod kms;
 mod quotas;
 mod usage;
@@ -10,7 +11,7 @@ use super::Context;
 use crate::cli::examples;
 use clap::{Args, Subcommand};
 use nacre_bucket::Store;
-use nacre_servers::s3::{open, open_or_make, serve};
+use nacre_servers::s3::{integrations, open, open_or_make, serve};
 
 #[derive(Args)]
 pub struct S3Args {
@@ -35,7 +36,7 @@ enum S3Command {
     /// Manage the access keys of S3 accounts.
     #[command(subcommand)]
     Key(accounts::KeyCommand),
-    /// List and delete buckets.
+    /// List and delete buckets, and change their owners.
     #[command(subcommand)]
     Bucket(buckets::BucketCommand),
     /// Copy a bucket from another S3 store, with its versions, metadata, tags and settings.
@@ -46,6 +47,12 @@ enum S3Command {
     /// Manage the replication of buckets to other S3 stores.
     #[command(subcommand)]
     Replication(nacre_replication::ReplicationCommand),
+    /// Choose the destinations for buckets' event notifications.
+    #[command(subcommand)]
+    Webhook(integrations::WebhookCommand),
+    /// Choose the OpenID providers that accounts may trust.
+    #[command(subcommand)]
+    Issuer(integrations::IssuerCommand),
     /// Apply lifecycle rules, and free the space of deleted and overwritten objects.
     ///
     /// Gateways do this automatically, 15 to 30 minutes after the deletion. Exits with an error if
@@ -86,6 +93,8 @@ impl S3Args {
             S3Command::Bucket(command) => command.run(context, &self.pool),
             S3Command::Import(args) => args.run(context, &self.pool),
             S3Command::Replication(command) => command.run(context, &self.pool),
+            S3Command::Webhook(command) => command.run(context, &self.pool),
+            S3Command::Issuer(command) => command.run(context, &self.pool),
             S3Command::Gc(args) => args.run(context, &self.pool),
             S3Command::Status => buckets::status(context, &self.pool),
             S3Command::Quota(command) => command.run(context, &self.pool),

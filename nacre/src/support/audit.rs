@@ -56,11 +56,15 @@ const REPORTED: &[&str] = &[
     "pg mark-unfound-lost",
     "pg repair",
     "restore",
+    "s3 bucket chown",
     "s3 bucket rm",
     "s3 import",
+    "s3 issuer add",
+    "s3 issuer rm",
     "s3 key create",
     "s3 key import",
     "s3 key rm",
+    "s3 key set",
     "s3 kms create",
     "s3 kms disable",
     "s3 kms enable",
@@ -72,6 +76,8 @@ const REPORTED: &[&str] = &[
     "s3 replication resync",
     "s3 user create",
     "s3 user rm",
+    "s3 user set",
+    "s3 webhook rm",
 ];
 const GLOBAL_OPTIONS: [&str; 3] = ["cluster", "json", "timeout"];
 /// The command itself has succeeded, and should not wait long for a quorum.

@@ -57,3 +57,10 @@ pub struct Report {
     /// Problems with this gateway's HTTPS certificate.
     pub certificate: Vec<String>,
 }
+
+/// The buckets whose events wait for a webhook. The delivering gateway repeats it while any do.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ReportEvents {
+    pub pool: String,
+    pub delayed: Vec<String>,
+}

@@ -295,6 +295,7 @@ commands! {
         "key status"                       READ  MUM KeyStatus(keys::Status) -> keys::Keys;
         "disk-key get"                     ALL   MUM GetDiskKeys(keys::GetDiskKeys) -> keys::DiskKeys;
         "s3 root-keys"                     ALL   MUM GetRootKeys(keys::GetRootKeys) -> keys::RootKeys;
+        "s3 report-events"                 ALL   MUM S3ReportEvents(s3::ReportEvents) -> ();
     }
 }
 

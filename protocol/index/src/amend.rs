@@ -1,7 +1,7 @@
 //! Changes of a version that exists: its tags, its lock, who gets at it, and that its blob is
 //! shared.
 
-use crate::call::{Amend, LogEntry, Reason, Share, Shared, Stored};
+use crate::call::{Amend, Event, LogEntry, Reason, Share, Shared, Stored};
 use crate::check::OBJECT_BYTES_MAX;
 use crate::lock;
 use crate::put::answer;
@@ -29,6 +29,10 @@ pub(crate) fn amend(table: &mut Table<'_>, amend: &Amend, is_logged: bool) -> Re
     kept.hold = amend.hold.unwrap_or(kept.hold);
     version.lock = Some(kept).filter(|lock| *lock != Default::default());
     store(table, &amend.key, &version)?;
+    if let Some(tags) = &amend.tags {
+        let kind = if tags.tags.is_empty() { Event::UNTAGGED } else { Event::TAGGED };
+        table.announce(&amend.key, kind, &version, &version.object.owner);
+    }
     if is_logged {
         let events = amend.tags.as_ref().map_or(0, |_| LogEntry::TAGGED)
             | amend.retention.map_or(0, |_| LogEntry::RETAINED)

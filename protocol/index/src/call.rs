@@ -4,6 +4,7 @@
 //! that is what an OSD's log keeps for a request that is sent again.
 
 mod backlog;
+mod events;
 mod expire;
 mod garbage;
 mod log;
@@ -14,6 +15,7 @@ mod range;
 mod uploads;
 
 pub use backlog::*;
+pub use events::*;
 pub use expire::*;
 pub use garbage::*;
 pub use log::*;

@@ -186,6 +186,9 @@ impl Checked for LogAsk {
                 most("bytes of a copy's name", ask.copy.len(), 2 * KEY_BYTES_MAX)
             }
             LogAsk::AmendIfExtra(ask) => key(&ask.amend.key).and_then(|()| ask.amend.check()),
+            LogAsk::ReadEvents(ask) => most("bytes of a key", ask.key.len(), KEY_BYTES_MAX),
+            LogAsk::RecordEvents(ask) => most("bytes of a key", ask.key.len(), KEY_BYTES_MAX),
+            LogAsk::SettleEvents(ask) => ask.events.iter().try_for_each(|event| key(&event.key)),
             LogAsk::AmendReplica(ask) => key(&ask.amend.key).and_then(|()| ask.amend.check()),
         }
     }

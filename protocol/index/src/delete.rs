@@ -1,6 +1,6 @@
 //! Removing versions, and hiding keys under delete markers.
 
-use crate::call::{Delete, Deleted, Deletion, LogEntry, Reason, Target, Versioning};
+use crate::call::{Delete, Deleted, Deletion, Event, LogEntry, Reason, Target, Versioning};
 use crate::condition;
 use crate::lock;
 use crate::put::{remember, served_before};
@@ -50,11 +50,16 @@ pub(crate) fn delete_one(
     event: u32,
 ) -> Result<(Deletion, u64)> {
     let key = &target.key;
+    let (removed, marked) = match event {
+        LogEntry::EXPIRED => (Event::EXPIRED, Event::MARKED_EXPIRED),
+        _ => (Event::DELETED, Event::MARKED),
+    };
     if target.version.is_some() {
         let version = table.version(key, target.version)?.ok_or(Reason::NotFound)?;
         condition::allows(&target.condition, Some(&version))?;
         lock::may_remove(&version, table.now_ms, delete.bypass)?;
         table.take_out(key, std::slice::from_ref(&version))?;
+        table.announce(key, removed, &version, &delete.owner);
         return Ok(match version.marker {
             true => (Deletion::RemovedMarker, version.order),
             false => (Deletion::Removed, 0),
@@ -77,6 +82,7 @@ pub(crate) fn delete_one(
         if newest.null && is_alone(table, key)? {
             lock::may_remove(newest, table.now_ms, false)?;
             table.take_out(key, std::slice::from_ref(newest))?;
+            table.announce(key, removed, newest, &delete.owner);
             return Ok((Deletion::Removed, 0));
         }
     }
@@ -94,6 +100,7 @@ pub(crate) fn delete_one(
     let marker = remember(marker, newest.as_ref(), &delete.invocation, table.now_ms);
     table.push(key, &marker)?;
     table.log(key, marker.order, event)?;
+    table.announce(key, marked, &marker, &delete.owner);
     Ok((Deletion::Marked, marker.order))
 }
 

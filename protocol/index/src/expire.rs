@@ -1,7 +1,7 @@
 //! Expiry by lifecycle rules. The caller finds a version that is due; the range checks again, in the
 //! transaction that deletes it, everything that can have changed since.
 
-use crate::call::{Delete, Done, Expire, Expiring, LogEntry, Reason, Target};
+use crate::call::{Delete, Done, Event, Expire, Expiring, LogEntry, Reason, Target};
 use crate::keys::{self, Kind};
 use crate::table::{Result, Table};
 use crate::{delete, lock};
@@ -39,6 +39,7 @@ pub(crate) fn expire(table: &mut Table<'_>, expire: &Expire) -> Result<Done> {
     if !mutant!(LockedExpired) {
         lock::may_remove(&version, table.now_ms.min(expire.now_ms), false)?;
     }
+    table.announce(key, Event::EXPIRED, &version, &expire.owner);
     table.take_out(key, &[version])?;
     Ok(Done {})
 }

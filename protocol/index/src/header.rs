@@ -275,7 +275,7 @@ impl Counters {
             Some(Kind::Garbage) => Counters { garbage: 1, ..one },
             Some(Kind::Note) => Counters { notes: 1, ..one },
             Some(Kind::Header | Kind::Null | Kind::Data | Kind::Sealed) | None => one,
-            Some(Kind::Entry | Kind::Copied | Kind::LogState) => one,
+            Some(Kind::Entry | Kind::Copied | Kind::LogState | Kind::Event) => one,
         }
     }
 

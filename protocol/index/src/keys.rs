@@ -43,11 +43,13 @@ pub enum Kind {
     Copied = b'q',
     /// KEY: whether the change log is on. It is only sent in a move, and never stored.
     LogState = b'c',
+    /// KEY SEQUENCE: an event that has not been delivered.
+    Event = b'w',
 }
 
 impl Kind {
     /// Those that belong to an S3 key, and move with it; in the order of their rows.
-    pub const OF_KEYS: [Kind; 9] = [
+    pub const OF_KEYS: [Kind; 10] = [
         Kind::Data,
         Kind::Intent,
         Kind::Null,
@@ -57,6 +59,7 @@ impl Kind {
         Kind::Receipt,
         Kind::Upload,
         Kind::Version,
+        Kind::Event,
     ];
 
     /// What the row of this key holds; `None` if the key is empty or its first byte is no kind's.
@@ -64,7 +67,7 @@ impl Kind {
         use Kind::*;
         let all = [Header, Object, Version, Null, Data, Upload, Receipt, Intent, Garbage, Note];
         all.into_iter()
-            .chain([Sealed, Entry, Copied, LogState])
+            .chain([Sealed, Entry, Copied, LogState, Event])
             .find(|kind| row.first() == Some(&(*kind as u8)))
     }
 
@@ -130,6 +133,11 @@ pub fn entry(key: &[u8], order: u64) -> Vec<u8> {
 /// The key of the row that says where a version's copy is. Newer versions sort first.
 pub fn copy(key: &[u8], order: u64) -> Vec<u8> {
     [&row(Kind::Copied, key)[..], &(!order).to_be_bytes()].concat()
+}
+
+/// The key of an event's row. Older events sort first.
+pub fn event(key: &[u8], sequence: u64) -> Vec<u8> {
+    [&row(Kind::Event, key)[..], &sequence.to_be_bytes()].concat()
 }
 
 /// An upload's own row, or its receipt.

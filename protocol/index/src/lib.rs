@@ -27,6 +27,7 @@ mod call;
 mod check;
 mod condition;
 mod delete;
+mod events;
 mod expire;
 mod garbage;
 mod get;

@@ -15,7 +15,7 @@ use crate::table::{Result, Table, decode};
 use bytes::Bytes;
 use prost::Message as _;
 
-/// More fields of the header's row. Both are absent in a range that never had a log.
+/// More fields of the header's row. All are absent in a range that never had a log.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(crate) struct LogState {
     #[prost(bool, tag = "23")]
@@ -23,6 +23,12 @@ pub(crate) struct LogState {
     /// Versions may have entries and copies.
     #[prost(bool, tag = "24")]
     pub was_on: bool,
+    /// The kinds of event to record.
+    #[prost(uint32, tag = "25")]
+    pub kinds: u32,
+    /// The version of the subscription that asked for them.
+    #[prost(uint64, tag = "26")]
+    pub subscription: u64,
 }
 
 impl LogState {
@@ -30,12 +36,16 @@ impl LogState {
     /// rows that they do not know, but would drop a new field.
     pub fn export(self, from: &[u8]) -> Option<Row> {
         let key = keys::row(Kind::LogState, from).into();
-        self.was_on.then(|| Row { key, value: self.encode_to_vec().into() })
+        (self != LogState::default()).then(|| Row { key, value: self.encode_to_vec().into() })
     }
 
     pub fn import(&mut self, value: &Bytes) {
-        self.is_on |= LogState::decode(value.clone()).is_ok_and(|state| state.is_on);
-        self.was_on = true;
+        let other = LogState::decode(value.clone()).unwrap_or_default();
+        self.is_on |= other.is_on;
+        self.was_on |= other.was_on;
+        if other.subscription > self.subscription && !nacre_types::mutant!(EventsNotMoved) {
+            (self.kinds, self.subscription) = (other.kinds, other.subscription);
+        }
     }
 }
 
@@ -72,6 +82,9 @@ pub(crate) fn run(table: &mut Table<'_>, ask: &LogAsk) -> Result<Bytes> {
         LogAsk::ReadLog(ask) => encoded(read(table, ask)?),
         LogAsk::GetLogged(ask) => encoded(get(table, ask)?),
         LogAsk::SwitchLog(ask) => encoded(switch(table, ask)?),
+        LogAsk::ReadEvents(ask) => encoded(crate::events::read(table, ask)?),
+        LogAsk::RecordEvents(ask) => encoded(crate::events::switch(table, ask)?),
+        LogAsk::SettleEvents(ask) => encoded(crate::events::settle(table, ask)?),
         LogAsk::Enqueue(ask) => encoded(enqueue(table, ask)?),
         LogAsk::Acknowledge(ask) => encoded(acknowledge(table, ask)?),
         LogAsk::AmendIfExtra(ask) => {
@@ -114,15 +127,18 @@ fn get(table: &Table<'_>, GetLogged { key, order }: &GetLogged) -> Result<Logged
     })
 }
 
-fn switch(table: &mut Table<'_>, switch: &SwitchLog) -> Result<Done> {
-    table.header.admit(&switch.key)?;
-    if table.header.high != switch.high {
+/// Refuses a change of the state unless it applies to the keys that its sender means.
+pub(crate) fn admit_switch(table: &Table<'_>, key: &[u8], high: &[u8]) -> Result<()> {
+    table.header.admit(key)?;
+    if table.header.high != high {
         return Err(Reason::Overtaken.into());
     }
     // The target of a move may have taken over the old state already.
-    if table.header.is_moving() {
-        return Err(Reason::NotNow.into());
-    }
+    if table.header.is_moving() { Err(Reason::NotNow.into()) } else { Ok(()) }
+}
+
+fn switch(table: &mut Table<'_>, switch: &SwitchLog) -> Result<Done> {
+    admit_switch(table, &switch.key, &switch.high)?;
     table.log.is_on = switch.is_on;
     table.log.was_on |= switch.is_on;
     Ok(Done {})

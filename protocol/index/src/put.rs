@@ -72,6 +72,7 @@ pub(crate) fn put(
     if stamp.is_none_or(|stamp| !stamp.replica) {
         table.log(&put.key, version.order, LogEntry::CREATED)?;
     }
+    table.announce_put(put, &version);
     if !put.bytes.is_empty() {
         table.set_bytes(keys::data(&put.key, version.order), put.bytes.clone())?;
     }

@@ -180,6 +180,12 @@ impl<'a> Table<'a> {
         self.change(row, Some(value.encode_to_vec().into()))
     }
 
+    /// Writes a row that cannot exist yet, and so is not read.
+    pub fn add(&mut self, row: Vec<u8>, value: Bytes) {
+        self.header.counters.add(Counters::of(&row, &value));
+        self.changes.insert(row.into(), Some(value));
+    }
+
     /// Removes a row and takes it off the counters; one that is not there is no error.
     pub fn remove(&mut self, row: Vec<u8>) -> Result<()> {
         if self.get(&row)?.is_some() {

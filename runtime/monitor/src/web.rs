@@ -85,6 +85,13 @@ pub fn start(
             tunnels,
             bind_error: RefCell::default(),
         });
+        let (mon, viewers) = (server.mon.clone(), server.viewers.clone());
+        server.dashboard.set_openid(
+            &dir,
+            Box::new(move |entity| {
+                Box::pin(login::admit_role(mon.clone(), viewers.clone(), entity))
+            }),
+        );
         spawn_local(server.clone().listen(listen, bound));
         spawn_local(schedules::run_forever(server.mon.clone()));
         spawn_local(jobs::run_forever(server.mon.clone()));

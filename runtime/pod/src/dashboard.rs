@@ -62,6 +62,15 @@ impl DashboardArgs {
         let mode = Mode::Password { https: self.tls_dir.is_some() };
         let dashboard = Dashboard::start(mode, address.port(), credentials.clone());
         let file = self.password_file;
+        let own = credentials.clone();
+        let admit = move |entity| {
+            ensure!(entity == own.entity, "a role of this dashboard can only be {}", own.entity);
+            Ok(Principal::new(own.current(), || true))
+        };
+        dashboard.set_openid(
+            &file.with_file_name(""),
+            Box::new(move |entity| Box::pin(std::future::ready(admit(entity)))),
+        );
         dashboard.set_password_check(move |given| log_in(&file, given, &credentials));
         let tls = self.tls_dir.map(|dir| Tls { dir, generated: RefCell::default() });
         let server = Rc::new(Server { dashboard, tls });

@@ -4,6 +4,7 @@ pub mod audit;
 pub mod buckets;
 pub mod chatter;
 pub mod compound;
+pub mod events;
 pub mod evictions;
 pub mod fs_scrub;
 pub mod history;

@@ -619,7 +619,7 @@ fn options(bug: Mutant, seed: u64) -> Options {
             work: Work { registers: false, lifecycle: true, ..Work::REGISTERS },
             ..busy
         },
-        StaleGrantSpent | GrowthUnchecked | PartsUncounted => Options {
+        StaleGrantSpent | GrowthUnchecked | PartsUncounted | EventsNotMoved => Options {
             faults: faults("none"),
             safety: Duration::from_secs(10),
             work: Work { registers: false, quotas: true, ..Work::REGISTERS },

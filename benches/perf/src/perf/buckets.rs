@@ -20,7 +20,7 @@ const ENCRYPTION: &str = "<ServerSideEncryptionConfiguration><Rule>\
 
 /// One kind of request.
 #[derive(Clone, Copy)]
-enum Load {
+pub enum Load {
     Put(usize),
     /// Of those that were put before, each once: no earlier read has left it in a cache.
     FirstGet(usize),
@@ -45,13 +45,13 @@ impl Load {
 }
 
 #[derive(Clone, Copy)]
-struct Sample {
-    per_second: f64,
+pub struct Sample {
+    pub per_second: f64,
     p50_ms: f64,
     p99_ms: f64,
 }
 
-fn load(
+pub fn load(
     (endpoint, bucket): (&Endpoint, &str),
     load: Load,
     round: usize,

@@ -13,7 +13,7 @@ use time::OffsetDateTime;
 /// Where to ask, and as whom: `http://ACCESS_KEY:SECRET_KEY@HOST:PORT`.
 pub struct Endpoint {
     pub name: &'static str,
-    address: String,
+    pub address: String,
     access: String,
     secret: String,
 }
@@ -35,16 +35,22 @@ impl Endpoint {
         let date = format!("{:04}{:02}{:02}", now.year(), u8::from(now.month()), now.day());
         let time = format!("{date}T{:02}{:02}{:02}Z", now.hour(), now.minute(), now.second());
         let sha256 = |text: &str| hex(digest::digest(&digest::SHA256, text.as_bytes()).as_ref());
+        // IAM's parameters are in the query, and it requires the hash of the empty body.
+        let (service, body) = if path == "/" && method == "POST" {
+            ("iam", sha256(""))
+        } else {
+            ("s3", "UNSIGNED-PAYLOAD".into())
+        };
         let headers = format!(
             "host:{}\nx-amz-content-sha256:UNSIGNED-PAYLOAD\nx-amz-date:{time}\n",
             self.address
         );
         let names = "host;x-amz-content-sha256;x-amz-date";
-        let request = format!("{method}\n{path}\n{query}\n{headers}\n{names}\nUNSIGNED-PAYLOAD");
-        let scope = format!("{date}/us-east-1/s3/aws4_request");
+        let request = format!("{method}\n{path}\n{query}\n{headers}\n{names}\n{body}");
+        let scope = format!("{date}/us-east-1/{service}/aws4_request");
         let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", sha256(&request));
         let first = format!("AWS4{}", self.secret).into_bytes();
-        let steps = [&*date, "us-east-1", "s3", "aws4_request", &*text];
+        let steps = [&*date, "us-east-1", service, "aws4_request", &*text];
         let signature = steps.into_iter().fold(first, |key, step| {
             let key = hmac::Key::new(hmac::HMAC_SHA256, &key);
             hmac::sign(&key, step.as_bytes()).as_ref().to_vec()

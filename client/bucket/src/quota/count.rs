@@ -41,6 +41,26 @@ impl Store {
 }
 
 impl Bucket {
+    /// Refuses another upload if the bucket has more open than a quota allows objects. They count for
+    /// nothing until they have parts, so nothing else bounds them.
+    pub async fn check_upload_count(&self) -> Result<()> {
+        for subject in [
+            QuotaSubject::Bucket(Box::new(self.clone())),
+            QuotaSubject::Account(self.record.owner.clone()),
+        ] {
+            let Some(limit) = self.store.quota(&subject).await?.objects else { continue };
+            // Counting costs one listing, so larger limits are not checked.
+            let Ok(max @ ..1000) = u32::try_from(limit) else { continue };
+            let list = List { listing: Listing::Uploads as i32, max: max + 1, ..List::default() };
+            if self.list(list).await?.items.len() > max as usize {
+                return Err(Error::QuotaExceeded(format!(
+                    "{subject}, with its unfinished uploads,"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Uploads come first: one that completes meanwhile is then counted twice, and never missed.
     async fn count(&self, epochs: Option<QuotaEpochs>) -> Result<Amount> {
         let mut sum = Amount::default();

@@ -92,6 +92,7 @@ features! {
     3 Encryption "Encrypted disks and volumes, sealed monitors, and OSDs that store no usable secret"
     3 KeyRotation "Replacing the CA and credentials while they are in use"
     3 Qos "Limits on IOPS and bandwidth"
+    3 S3Teams "S3 users, roles, single sign-on, notifications and websites"
 }
 
 #[cfg(test)]

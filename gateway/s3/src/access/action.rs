@@ -90,6 +90,11 @@ actions! {
     ReplicateObject,
     ReplicateDelete,
     ReplicateTags,
+    GetBucketNotification,
+    PutBucketNotification,
+    GetBucketWebsite,
+    PutBucketWebsite,
+    DeleteBucketWebsite,
 }
 
 impl Action {

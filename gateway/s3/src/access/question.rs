@@ -1,37 +1,134 @@
 //! The values that a request has for the condition keys of policies.
 
 use super::{Action, Asker, Deed};
+use crate::auth::Member;
 use crate::describe::{stored, tags_of_header, text, value};
 use crate::encryption::key_name;
 use crate::policy::{ANONYMOUS_ID, Facts, KMS_KEY, arn_of};
 use crate::preconditions::date_ms;
 use crate::version::id;
+use nacre_bucket::BucketRecord;
 use nacre_index::{Field, NULL};
 use s3s::dto::CopySource;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+/// What conditions can test of a request to IAM or STS.
+#[derive(Default)]
+pub struct Context {
+    /// By their keys in lower case.
+    values: std::collections::BTreeMap<String, Vec<String>>,
+    /// The ARN of a token's provider, in the place of a session's, and the token.
+    pub token: Option<([String; 2], std::rc::Rc<nacre_openid::Claims>)>,
+}
+
+impl Context {
+    pub fn add(&mut self, key: &str, value: &str) {
+        self.values.entry(key.to_lowercase()).or_default().push(value.into());
+    }
+
+    pub fn add_request_tag(&mut self, key: &str, value: &str) {
+        self.add("aws:TagKeys", key);
+        self.add(&format!("aws:RequestTag/{key}"), value);
+    }
+
+    pub fn add_resource_tags(&mut self, tags: &nacre_iam::Tags) {
+        for (key, value) in tags {
+            self.add(&format!("aws:ResourceTag/{key}"), value);
+            self.add(&format!("iam:ResourceTag/{key}"), value);
+        }
+    }
+
+    fn values(&self, key: &str) -> Option<Vec<String>> {
+        self.values.get(&key.to_lowercase()).cloned().or_else(|| {
+            let ([_, provider], claims) = self.token.as_ref()?;
+            let issuer = provider.split_once('/')?.1;
+            let name = key.strip_prefix(issuer).or(key.strip_prefix("jwt"))?.strip_prefix(':')?;
+            Some(match name {
+                "aud" => claims.audiences(),
+                "app_id" | "oaud" => claims.values("aud"),
+                name => claims.values(name),
+            })
+        })
+    }
+}
+
 /// What a policy may ask about a deed.
 pub struct Question<'a> {
     asker: &'a Asker,
     deed: Deed<'a>,
-    action: &'static str,
+    action: &'a str,
     resource: String,
+    alias: Option<String>,
+    record: Option<&'a BucketRecord>,
+    context: Option<&'a Context>,
+    /// The policy is of another account than the sender.
+    is_foreign: bool,
 }
 
 impl<'a> Question<'a> {
-    pub fn new(asker: &'a Asker, bucket: &str, deed: Deed<'a>) -> Question<'a> {
+    pub fn new(
+        asker: &'a Asker,
+        bucket: &str,
+        record: Option<&'a BucketRecord>,
+        deed: Deed<'a>,
+    ) -> Question<'a> {
         let resource = match deed.key {
             key if key.is_empty() || deed.action == Action::ListBucket => {
                 format!("arn:aws:s3:::{bucket}")
             }
             key => format!("arn:aws:s3:::{bucket}/{key}"),
         };
-        Question { asker, deed, action: deed.action.name(), resource }
+        Question {
+            asker,
+            deed,
+            action: deed.action.name(),
+            resource,
+            alias: None,
+            record,
+            context: None,
+            is_foreign: false,
+        }
     }
 
-    pub fn assume_role(asker: &'a Asker, role: &str) -> Question<'a> {
-        Question { asker, deed: asker.deed(), action: "sts:AssumeRole", resource: role.into() }
+    /// About an action of IAM or STS on a resource of `account`.
+    pub fn about(
+        asker: &'a Asker,
+        action: &'a str,
+        [account, arn]: [&str; 2],
+        context: &'a Context,
+    ) -> Question<'a> {
+        let alias =
+            arn.strip_prefix("arn:aws:iam:::").map(|rest| format!("arn:aws:iam::{account}:{rest}"));
+        Question {
+            action,
+            resource: arn.into(),
+            alias,
+            context: Some(context),
+            ..Question::new(asker, "", None, asker.deed())
+        }
+    }
+
+    pub fn asked_by(self, account: &str) -> Question<'a> {
+        Question { is_foreign: self.asker.name() != account, ..self }
+    }
+
+    /// An account chooses its users' names and tags, so other accounts' policies see only the account.
+    fn member(&self) -> Option<&Member> {
+        self.asker.identity.member.as_deref().filter(|_| !self.is_foreign)
+    }
+
+    /// Whether the policy could mean one of its own account's users by the name of the sender's account.
+    fn is_shadowed(&self, account: &str) -> bool {
+        let has = |names: &str| names.split(' ').any(|name| name.eq_ignore_ascii_case(account));
+        self.is_foreign
+            && self.record.is_none_or(|record| record.setting(super::USER_NAMES).is_some_and(has))
+    }
+
+    fn bucket_tags(&self) -> Vec<Field> {
+        let tagging: Option<s3s::dto::Tagging> =
+            self.record.and_then(|record| crate::settings::read(record, crate::settings::TAGS));
+        tagging.as_ref().map(crate::requests::settings::tag_fields).unwrap_or_default()
     }
 
     /// An empty header has no effect on a request, so it must not satisfy a policy either.
@@ -78,6 +175,11 @@ impl<'a> Question<'a> {
         match kind.to_ascii_lowercase().as_str() {
             "s3:existingobjecttag" => self.deed.object.map_or(Vec::new(), |of| of.tags.clone()),
             "s3:requestobjecttag" => self.brought(),
+            "aws:requesttag" => self.brought(),
+            "aws:resourcetag" => self.bucket_tags(),
+            "s3:resourcetag" => {
+                self.deed.object.map_or_else(|| self.bucket_tags(), |of| of.tags.clone())
+            }
             _ => Vec::new(),
         }
     }
@@ -94,6 +196,17 @@ fn tag(tags: &[Field], name: &str) -> Option<String> {
 impl Facts for Question<'_> {
     fn user(&self) -> Option<&str> {
         self.asker.identity.user.as_deref()
+    }
+
+    fn arns(&self) -> &[String] {
+        match self.context.and_then(|context| context.token.as_ref()) {
+            Some((arns, _)) => arns,
+            None => self.asker.identity.member.as_ref().map_or(&[], |member| &member.arns),
+        }
+    }
+
+    fn resource_alias(&self) -> Option<&str> {
+        self.alias.as_deref()
     }
 
     fn action(&self) -> &str {
@@ -113,10 +226,14 @@ impl Facts for Question<'_> {
         }
         match (key.as_str(), self.user()) {
             ("aws:principalarn", Some(user)) => {
-                vec![
+                let of_account = [
+                    arn_of(user),
                     format!("arn:aws:iam::{user}:root"),
                     format!("arn:aws:iam::{user}:user/{user}"),
-                ]
+                ];
+                let own =
+                    self.asker.identity.member.iter().flat_map(|member| member.aliases.clone());
+                own.chain(of_account.into_iter().filter(|_| self.member().is_none())).collect()
             }
             ("s3:x-amz-copy-source", _) => self.copy_source(false).into_iter().collect(),
             _ => Vec::new(),
@@ -124,6 +241,11 @@ impl Facts for Question<'_> {
     }
 
     fn values(&self, key: &str) -> Vec<String> {
+        let of_member = || self.member()?.facts.get(&key.to_lowercase()).cloned();
+        if let Some(values) = self.context.and_then(|it| it.values(key)).or_else(of_member) {
+            return values;
+        }
+        let identity = &self.asker.identity;
         if let Some((kind, name)) = key.split_once('/') {
             return tag(&self.tags(kind), name).into_iter().collect();
         }
@@ -132,8 +254,34 @@ impl Facts for Question<'_> {
             "aws:userid" | "aws:principalaccount" => {
                 Some(self.user().unwrap_or(ANONYMOUS_ID).into())
             }
-            "aws:username" => self.user().map(String::from),
-            "aws:principalarn" => self.user().map(arn_of),
+            "aws:username" => self.user().filter(|user| !self.is_shadowed(user)).map(String::from),
+            "aws:principalarn" => {
+                self.user().map(|user| self.arns().first().cloned().unwrap_or_else(|| arn_of(user)))
+            }
+            "aws:principaltype" => Some(
+                self.user()
+                    .map_or("Anonymous", |_| ["Account", "User", "AssumedRole"][self.arns().len()])
+                    .into(),
+            ),
+            "aws:principalisawsservice" | "aws:viaawsservice" => {
+                self.user().map(|_| "false".into())
+            }
+            "aws:resourceaccount" | "s3:resourceaccount" => {
+                let of_arn = nacre_iam::account_in(self.resource_alias().unwrap_or(&self.resource))
+                    .map(|(account, _)| account);
+                self.record
+                    .map(|record| &*record.owner)
+                    .or(of_arn)
+                    .or(self.user())
+                    .map(String::from)
+            }
+            "s3:tlsversion" => self.asker.exchange.facts.borrow().tls_version.map(String::from),
+            "s3:signatureage" => self
+                .user()
+                .map(|_| self.asker.now_ms.saturating_sub(identity.signed_ms).to_string()),
+            "aws:tagkeys" => {
+                return self.values("s3:requestobjecttagkeys");
+            }
             "aws:securetransport" => Some(self.asker.origin.is_secure.to_string()),
             "s3:signatureversion" => self.asker.identity.scheme.map(|(version, _)| version.into()),
             "s3:authtype" => self.asker.identity.scheme.map(|(_, kind)| kind.into()),

@@ -1,6 +1,7 @@
 //! Accounts, with their keys and limits.
 
 use super::{Archive, Result, refuse};
+use crate::teams::{self, Integrations, Stored};
 use crate::{KeyPair, Seal, SealError};
 use nacre_bucket::{ANONYMOUS, Error, Limits, QuotaSubject};
 use prost::Message;
@@ -17,6 +18,9 @@ struct Accounts {
     master_keys: BTreeMap<String, bool>,
     #[prost(string, repeated, tag = "4")]
     removed: Vec<String>,
+    /// Webhooks and OpenID issuers, as JSON.
+    #[prost(string, optional, tag = "5")]
+    integrations: Option<String>,
 }
 
 #[derive(Message)]
@@ -27,6 +31,9 @@ struct Account {
     rate: Option<u32>,
     #[prost(message, required, tag = "3")]
     quota: Limits,
+    /// Its users, groups, roles and policies.
+    #[prost(bytes = "bytes", tag = "4")]
+    directory: bytes::Bytes,
 }
 
 #[derive(Message)]
@@ -58,12 +65,19 @@ impl Archive {
         let names = store.users().await?.into_iter().map(|user| user.name);
         for name in names.chain([ANONYMOUS.into()]) {
             let quota = store.quota(&QuotaSubject::Account(name.clone())).await?;
-            all.accounts.push(Account { rate: store.rate_limit(&name).await?, name, quota });
+            let directory = Stored::read(store.directory(&name)).await?.bytes;
+            all.accounts.push(Account {
+                directory,
+                rate: store.rate_limit(&name).await?,
+                name,
+                quota,
+            });
         }
         for name in store.master_key_names().await? {
             let is_disabled = store.master_key(&name).await?.is_some_and(|(key, _)| key.disabled);
             all.master_keys.insert(name, is_disabled);
         }
+        all.integrations = Some(Integrations::load(store, Some(&seal)).await?.to_json());
         Ok(all.encode_to_vec())
     }
 
@@ -71,7 +85,28 @@ impl Archive {
     pub async fn restore_accounts(&self, record: &[u8]) -> Result<Vec<String>> {
         let (all, mut conflicts) = (Accounts::decode(record)?, Vec::new());
         for account in all.accounts {
+            let (name, saved) = (account.name.clone(), account.directory.clone());
             self.restore_account(account).await?;
+            let stored = Stored::read(self.store.directory(&name)).await?;
+            if !saved.is_empty() && stored.bytes != saved {
+                teams::require_level(&self.store).await?;
+                if stored.version.is_some() || !stored.replace(saved).await? {
+                    conflicts.push(format!(
+                        "account '{name}' keeps its present users, roles and policies"
+                    ));
+                }
+            }
+        }
+        if let Some(json) = all.integrations {
+            let saved: Integrations =
+                serde_json::from_str(&json).or_else(|error| refuse(error.to_string()))?;
+            let add = |present: &mut Integrations| {
+                let mut both = saved.clone();
+                both.webhooks.extend(present.webhooks.clone());
+                both.issuers.extend(present.issuers.clone());
+                std::mem::replace(present, both) != *present
+            };
+            Integrations::update(&self.store, &add).await?;
         }
         for name in all.removed {
             self.store.reserve_user(&name).await?;
@@ -92,7 +127,7 @@ impl Archive {
         Ok(conflicts)
     }
 
-    async fn restore_account(&self, Account { name, rate, quota }: Account) -> Result<()> {
+    async fn restore_account(&self, Account { name, rate, quota, .. }: Account) -> Result<()> {
         let store = &self.store;
         if name != ANONYMOUS && !store.has_user(&name).await? {
             store.restore_user(&name).await?;

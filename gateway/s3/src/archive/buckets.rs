@@ -2,6 +2,7 @@
 
 use super::{Archive, Result, refuse};
 use crate::encryption::FORMER_IDS;
+use crate::events::{self, NOTIFICATION};
 use crate::replication::BACKFILL;
 use crate::requests::settings::INLINE_BYTES_MAX;
 use crate::settings::{self, ENCRYPTION, POLICY};
@@ -56,6 +57,7 @@ impl Archive {
             let document = self.store.document(&bucket.record, &setting.name).await?;
             setting.document = document.as_deref().unwrap_or_default().into();
         }
+        record.set(NOTIFICATION, events::stored(bucket).await?);
         let quota = self.store.quota(&QuotaSubject::Bucket(Box::new(bucket.clone()))).await?;
         Ok(Settings { name: bucket.name.clone(), record, quota }.encode_to_vec())
     }
@@ -94,6 +96,22 @@ impl Archive {
     pub async fn finish_bucket(&self, bucket: &Bucket, settings: &[u8]) -> Result<Vec<String>> {
         let Settings { name, record: mut saved, quota } = Settings::decode(settings)?;
         let mut notes = adapt(&mut saved, &name, &bucket.name);
+        if let Some(rules) = saved.setting(NOTIFICATION) {
+            let mut owned = bucket.clone();
+            owned.record.owner.clone_from(&saved.owner);
+            let known = crate::teams::Integrations::load(&self.store, None).await?;
+            let has_webhooks = events::rules(rules)?
+                .iter()
+                .all(|it| known.webhook(&it.webhook, &saved.owner).is_some());
+            match name == bucket.name && has_webhooks {
+                true => events::subscribe(&owned, rules).await?,
+                false => notes.push(format!(
+                    "bucket '{}' has no notifications: they need the same name and webhooks",
+                    bucket.name
+                )),
+            }
+            saved.set(NOTIFICATION, None);
+        }
         if saved.owner != RESTORING && !self.store.has_user(&saved.owner).await? {
             self.store.restore_user(&saved.owner).await?;
             notes.push(format!("created the account '{}', without keys", saved.owner));

@@ -4,8 +4,11 @@ use crate::error::custom;
 use crate::seal::{KeyPair, Seal, SealError};
 use base64_simd::URL_SAFE_NO_PAD;
 use s3s::S3Result;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// What a session token says.
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Session {
     /// The access key that asked for it.
     pub parent_key: String,
@@ -14,6 +17,20 @@ pub struct Session {
     pub secret_key: String,
     pub until_ms: u64,
     pub policy: Option<String>,
+    pub role: Option<RoleSession>,
+    /// It stands for its key in the console, and so may also use IAM.
+    pub is_console: bool,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct RoleSession {
+    pub account: String,
+    pub role_id: String,
+    pub name: String,
+    /// The name of the token's provider, and when the account registered that.
+    pub provider: Option<(String, u64)>,
+    /// Its tags and claims, by their condition keys in lower case.
+    pub facts: BTreeMap<String, Vec<String>>,
 }
 
 /// No access key has a colon, so a token never opens as a stored secret, or the reverse.
@@ -27,14 +44,27 @@ impl Session {
         let policy = self.policy.as_deref().unwrap_or_default();
         let Session { parent_key, parent_created_ms, secret_key, until_ms, .. } = self;
         let text = format!("{parent_key} {parent_created_ms} {secret_key} {until_ms} {policy}");
-        let sealed = seal.seal(&KeyPair { access_key: binding(access_key), secret_key: text })?;
+        // Gateways of earlier releases can open only the first form.
+        let pair = match self.role.is_none() && !self.is_console {
+            true => KeyPair { access_key: binding(access_key), secret_key: text },
+            false => KeyPair {
+                access_key: format!("json:{access_key}"),
+                secret_key: serde_json::to_string(self).expect("its keys are strings"),
+            },
+        };
+        let sealed = seal.seal(&pair)?;
         Ok(URL_SAFE_NO_PAD.encode_to_string(sealed))
     }
 
     pub fn open(seal: &Seal, access_key: &str, token: &str, now_ms: u64) -> S3Result<Session> {
         let opened = || {
-            let text =
-                seal.open_token(&binding(access_key), &URL_SAFE_NO_PAD.decode_to_vec(token).ok()?)?;
+            let sealed = URL_SAFE_NO_PAD.decode_to_vec(token).ok()?;
+            let Some(text) = seal.open_token(&binding(access_key), &sealed) else {
+                return serde_json::from_str(
+                    &seal.open_token(&format!("json:{access_key}"), &sealed)?,
+                )
+                .ok();
+            };
             let [parent_key, parent_created_ms, secret_key, until_ms, policy] =
                 text.splitn(5, ' ').collect::<Vec<_>>()[..]
             else {
@@ -46,6 +76,7 @@ impl Session {
                 secret_key: secret_key.into(),
                 until_ms: until_ms.parse().ok()?,
                 policy: Some(policy.to_string()).filter(|policy| !policy.is_empty()),
+                ..Session::default()
             })
         };
         let invalid = "the session token does not belong to this access key; with a permanent key, unset AWS_SESSION_TOKEN";

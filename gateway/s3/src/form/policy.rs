@@ -4,7 +4,7 @@ use super::fields::Fields;
 use crate::auth::Identity;
 use crate::gateway::Inner;
 use crate::incoming::BODY_BYTES_MAX;
-use crate::signature::v4::{ALGORITHM, Credential, is_signature};
+use crate::signature::v4::{ALGORITHM, Credential, DATE, is_signature};
 use base64_simd::STANDARD;
 use ring::hmac;
 use s3s::post_policy::{PostPolicy, PostPolicyCondition};
@@ -72,7 +72,15 @@ impl Inner {
                 if !is_signature(&credential.signing_key(&secret), policy, signature) {
                     return Err(wrong());
                 }
-                Identity { scheme: Some((ALGORITHM, "POST")), ..identity }
+                // The date is signed only if a condition of the policy fixes it.
+                let is_date = |it: &PostPolicyCondition| matches!(it, PostPolicyCondition::Eq { field, .. } if field == "x-amz-date");
+                let date = fields
+                    .get("x-amz-date")
+                    .filter(|_| parse(policy).is_ok_and(|it| it.conditions.iter().any(is_date)));
+                let time = date.and_then(|date| time::PrimitiveDateTime::parse(date, DATE).ok());
+                let signed_ms = time
+                    .map_or(0, |it| it.assume_utc().unix_timestamp().max(0).unsigned_abs() * 1000);
+                Identity { scheme: Some((ALGORITHM, "POST")), signed_ms, ..identity }
             }
             (None, Some(signature)) => {
                 let (identity, secret) = self

@@ -12,10 +12,28 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The route needs no credentials, so its requests share one result for this long.
 const VALID_FOR: Duration = Duration::from_secs(1);
 
-pub fn is_asked(method: &Method, target: &Target) -> bool {
-    target.path == PATH
-        && !target.is_virtual_hosted
-        && matches!(*method, Method::GET | Method::HEAD)
+/// Checks that were set up for MinIO or Ceph ask for these.
+const INHERITED: [&str; 5] = [
+    "/minio/health/live",
+    "/minio/health/ready",
+    "/minio/health/cluster",
+    "/minio/health/cluster/read",
+    "/swift/healthcheck",
+];
+
+pub fn is_asked(parts: &http::request::Parts, target: &Target, endpoint: crate::Endpoint) -> bool {
+    // A bucket can be called `minio` or `swift`, and its signed requests are served.
+    let is_inherited = || {
+        !parts.headers.contains_key("authorization")
+            && target.query.len() < 3
+            && (INHERITED.contains(&&*target.path)
+                || target.path == "/" && parts.method == Method::HEAD)
+    };
+    matches!(parts.method, Method::GET | Method::HEAD)
+        && match target.is_virtual_hosted {
+            true => target.path == PATH && endpoint == crate::Endpoint::Website,
+            false => target.path == PATH || is_inherited(),
+        }
 }
 
 /// The last result, and when it was found.

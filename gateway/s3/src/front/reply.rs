@@ -12,6 +12,14 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
+pub fn typed(status: u16, kind: &'static str, body: String) -> Response<Body> {
+    let mut response = Response::new(Body::from(body));
+    *response.status_mut() =
+        StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    response
+}
+
 /// Adds a handler's own headers and XML to a successful reply.
 pub fn complete(mut response: Response<Body>, asker: &Asker) -> Response<Body> {
     if !response.status().is_success() {
@@ -27,9 +35,20 @@ pub fn complete(mut response: Response<Body>, asker: &Asker) -> Response<Body> {
         && let Some(xml) = asker.reply_xml.take().or_else(|| response.body().bytes())
     {
         response.headers_mut().remove(CONTENT_LENGTH);
-        *response.body_mut() = Body::from(with_references(xml));
+        *response.body_mut() =
+            Body::from(with_references(with_metadata(xml, asker.listed_metadata.take())));
     }
     response
+}
+
+/// Each object of a listing has exactly one `Size`.
+fn with_metadata(xml: Bytes, elements: Vec<String>) -> Bytes {
+    if elements.is_empty() {
+        return xml;
+    }
+    let (text, more) =
+        (String::from_utf8_lossy(&xml), elements.iter().map(String::as_str).chain([""]));
+    String::from_iter(text.split_inclusive("</Size>").zip(more).flat_map(<[&str; 2]>::from)).into()
 }
 
 /// Writes control characters as character references, as S3 does. A parser would turn a literal
@@ -64,7 +83,11 @@ fn message_for(code: &str) -> &'static str {
 }
 
 /// The reply to send, noted in the exchange.
-pub fn finish(result: S3Result<Response<Body>>, exchange: &Exchange) -> Response<Body> {
+pub fn finish(
+    result: S3Result<Response<Body>>,
+    exchange: &Exchange,
+    is_site: bool,
+) -> Response<Body> {
     let mut response = result.or_else(s3s::S3Error::to_http_response).unwrap_or_else(|_| {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
@@ -74,7 +97,7 @@ pub fn finish(result: S3Result<Response<Body>>, exchange: &Exchange) -> Response
     facts.status = Some(status.as_u16());
     if status == StatusCode::NOT_MODIFIED {
         *response.body_mut() = Body::empty();
-    } else if status.as_u16() >= 400 {
+    } else if status.as_u16() >= 400 && !is_site {
         // Messages quote clients, and XML cannot hold control characters.
         let mut text = String::from_utf8_lossy(&response.body().bytes().unwrap_or_default())
             .replace(char::is_control, "\u{fffd}");

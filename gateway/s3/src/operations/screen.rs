@@ -8,6 +8,9 @@ use s3s::{S3Error, S3Result, s3_error};
 /// Reads that ignore these return too much at worst.
 const CACHING: [&str; 2] = ["if-modified-since", "if-none-match"];
 
+/// S3's operations on an object that a read could be taken for.
+const OF_OBJECTS: &str = "acl annotation attributes legal-hold renameObject restore retention select tagging torrent uploads";
+
 fn unsupported(what: &str, name: &str, operation: &Operation) -> S3Error {
     s3_error!(
         NotImplemented,
@@ -64,19 +67,27 @@ fn screen_query(operation: &Operation, target: &Target) -> S3Result<()> {
 fn is_harmless(operation: &Operation, name: &str, value: &str) -> bool {
     match name {
         "x-id" => operation.scope != Scope::Service || value == operation.name,
-        // MinIO's clients ask for metadata in listings, and do without it.
+        // MinIO's clients ask for metadata in listings, which their handlers add.
         "metadata" if operation.query.contains(&"delimiter") => true,
-        // They also ask when the rules were changed, and do without that too.
+        // They also ask when the rules were changed, and do without that.
         "withUpdatedAt" if operation.name == "GetBucketLifecycleConfiguration" => true,
         // A form's redirect adds these, and its page may be a bucket.
         "bucket" | "key" | "etag" if operation.name == "ListObjects" => true,
         // S3 leaves these to its users, for their logs.
         name if name.starts_with("x-") => true,
-        // Links to objects carry cache keys such as `?v=3` or `?1700000000`. The name of another
-        // operation is a word without a value.
+        // Links to objects carry cache keys such as `?v=3` or `?d587bbd6`.
+        name if operation.reads_content() => {
+            !value.is_empty() || !OF_OBJECTS.split(' ').any(|it| it == name)
+        }
+        // Elsewhere, a word without a value names another operation. `events` does so in MinIO.
         name => {
-            operation.reads_content()
-                && !(value.is_empty() && name.starts_with(char::is_alphabetic))
+            let is_word =
+                value.is_empty() && name.chars().all(|c| c.is_ascii_alphabetic() || c == '-');
+            let is_meant = ["Action", "events"].contains(&name)
+                || ALL
+                    .iter()
+                    .any(|other| other.scope == operation.scope && other.takes_query(name));
+            matches!(operation.method, "GET" | "HEAD") && !is_word && !is_meant
         }
     }
 }
@@ -103,8 +114,8 @@ pub fn screen(operation: &Operation, headers: &mut HeaderMap) -> S3Result<()> {
         // s3cmd sends it when it begins a copy in parts, whose metadata the request itself gives.
         let is_idle = is_idle
             || name == "x-amz-metadata-directive" && operation.name == "CreateMultipartUpload";
-        if !(describes_object && (is_read || operation.continues_upload())
-            || is_read && CACHING.contains(&name)
+        if !(describes_object && operation.continues_upload()
+            || is_read && (CACHING.contains(&name) || !name.starts_with("if-"))
             || is_idle)
         {
             return Err(unsupported("header", name, operation));

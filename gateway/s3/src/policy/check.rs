@@ -1,11 +1,12 @@
 //! Mistakes that are refused when a policy is stored, because a statement with one would never
 //! apply. Policies that are stored already are used without these checks.
 
-use super::condition::Condition;
+use super::condition::{Condition, is_known};
 use super::pattern::Pattern;
 use super::unique::check_unique;
-use super::{Matches, Parsed, Policy, Principal, Statement};
+use super::{Kind, Matches, Parsed, Policy, Principal, Statement, is_foreign, is_of};
 use crate::access::Action;
+use std::collections::BTreeSet;
 
 /// Of the policy of an access key.
 const KEY_POLICY_BYTES_MAX: usize = 8 << 10;
@@ -14,8 +15,7 @@ const KEY_POLICY_BYTES_MAX: usize = 8 << 10;
 const ABSENT: &str = "\
     GetObjectTorrent GetObjectVersionTorrent GetObjectVersionForReplication RestoreObject \
     InitiateReplication UpdateObjectEncryption \
-    ObjectOwnerOverrideToBucketOwner GetBucketLogging PutBucketLogging GetBucketNotification \
-    PutBucketNotification GetBucketWebsite PutBucketWebsite DeleteBucketWebsite \
+    ObjectOwnerOverrideToBucketOwner GetBucketLogging PutBucketLogging ListenBucketNotification \
     GetBucketRequestPayment PutBucketRequestPayment GetAccelerateConfiguration \
     PutAccelerateConfiguration \
     GetAnalyticsConfiguration PutAnalyticsConfiguration GetInventoryConfiguration \
@@ -23,20 +23,48 @@ const ABSENT: &str = "\
     GetIntelligentTieringConfiguration PutIntelligentTieringConfiguration";
 
 /// Whether an action's resource is an object, by its name in lower case.
-fn is_on_object(name: &str) -> bool {
+pub fn is_on_object(name: &str) -> bool {
     let words = ["object", "replicate", "initiate", "abort", "parts", "bypass"];
     !name.contains("bucketobjectlock") && words.iter().any(|word| name.contains(word))
 }
 
-/// For each pattern, whether it names actions on buckets, and on objects.
-fn kinds(actions: &Matches) -> Parsed<Vec<[bool; 2]>> {
-    let absent = ABSENT.split(' ').map(|name| format!("s3:{name}"));
-    let names = Action::ALL.iter().map(|action| action.name().to_string()).chain(absent);
-    let names: Vec<String> = names.map(|name| name.to_ascii_lowercase()).collect();
-    let of = |(pattern, text): (&Pattern, &String)| match [false, true]
-        .map(|kind| names.iter().any(|name| is_on_object(name) == kind && pattern.can_match(name)))
+const STS: [&str; 6] = [
+    "AssumeRole",
+    "AssumeRoleWithWebIdentity",
+    "GetCallerIdentity",
+    "GetSessionToken",
+    "SetSourceIdentity",
+    "TagSession",
+];
+
+/// Whether something is about buckets, about objects, and about IAM's resources.
+type Subjects = [bool; 3];
+
+/// For each pattern, what its actions are about.
+fn kinds(actions: &Matches, allows: bool) -> Parsed<Vec<Subjects>> {
+    static NAMES: std::sync::LazyLock<Vec<(usize, String)>> = std::sync::LazyLock::new(|| {
+        let absent = ABSENT.split(' ').map(|name| format!("s3:{name}"));
+        let s3 = Action::ALL.iter().map(|action| action.name().to_string()).chain(absent);
+        let iam = nacre_iam::action_names().into_iter().map(|name| format!("iam:{name}"));
+        let all = s3
+            .chain(iam)
+            .chain(STS.map(|name| format!("sts:{name}")))
+            .map(|name| name.to_ascii_lowercase());
+        all.map(|name| (if is_of(&name, "s3") { is_on_object(&name).into() } else { 2 }, name))
+            .collect()
+    });
+    let of = |(pattern, text): (&Pattern, &String)| match [0, 1, 2]
+        .map(|kind| NAMES.iter().any(|(own, name)| *own == kind && pattern.can_match(name)))
     {
-        [false, false] => Err(format!("Policy has invalid action: '{text}' matches no S3 action")),
+        // To allow what does not exist here opens nothing.
+        [false, false, false]
+            if allows != actions.negated && (is_of(text, "iam") || is_foreign(text)) =>
+        {
+            Ok([true; 3])
+        }
+        [false, false, false] => Err(format!(
+            "Policy has invalid action: '{text}' matches no S3 action, and none of IAM or STS"
+        )),
         kinds => Ok(kinds),
     };
     actions.patterns.iter().zip(&actions.texts).map(of).collect()
@@ -61,23 +89,85 @@ fn check_spaces(statement: &Statement) -> Parsed<()> {
     }
 }
 
-/// Refuses the first action that fits no resource. `covered` says whether the resources include a
-/// bucket, and objects.
-fn check_fit(statement: &Statement, covered: [bool; 2], bucket: &str) -> Parsed<()> {
-    let Statement { actions, resources, .. } = statement;
-    for ([on_bucket, on_objects], text) in kinds(actions)?.into_iter().zip(&actions.texts) {
-        if !(actions.negated
-            || resources.negated
-            || on_bucket && covered[0]
-            || on_objects && covered[1])
-        {
-            let keys = if on_bucket { "" } else { "/*" };
+/// Refuses an action that fits none of the `covered` resources, unless at most `spare` actions are so.
+fn check_fit(statement: &Statement, covered: Subjects, bucket: &str, spare: usize) -> Parsed<()> {
+    let Statement { actions, resources, allows, .. } = statement;
+    let fits = |kinds: &Subjects| {
+        actions.negated || resources.negated || (0..3).any(|at| kinds[at] && covered[at])
+    };
+    let mut unfit =
+        kinds(actions, *allows)?.into_iter().zip(&actions.texts).filter(|(kinds, _)| !fits(kinds));
+    let Some((kinds, text)) = unfit.nth(spare) else { return Ok(()) };
+    let example = match kinds {
+        [true, ..] => format!("s3:::{bucket}"),
+        [_, true, _] => format!("s3:::{bucket}/*"),
+        _ => "iam::ACCOUNT:*".into(),
+    };
+    Err(format!(
+        "Action does not apply to any resource in the statement: '{text}' needs a resource such as arn:aws:{example}"
+    ))
+}
+
+/// An Allow with surplus actions is common, and grants nothing by mistake. Earlier releases accepted
+/// one with nothing else for keys and sessions.
+fn check_of_identity(statement: &Statement, is_of_key: bool) -> Parsed<()> {
+    let texts = &statement.resources.texts;
+    let s3 = || texts.iter().filter(|text| *text == "*" || text.starts_with("arn:aws:s3:"));
+    let covered = [
+        s3().any(|text| !text.replace("Tag/", "").contains('/')),
+        s3().any(|text| text.contains(['/', '*', '?'])),
+        texts.iter().any(|text| !text.starts_with("arn:aws:s3:")),
+    ];
+    let spare =
+        if statement.allows { statement.actions.texts.len() - usize::from(!is_of_key) } else { 0 };
+    check_fit(statement, covered, "BUCKET", spare)
+}
+
+/// Refuses resources outside `bucket`.
+fn check_of_bucket(statement: &Statement, bucket: &str) -> Parsed<()> {
+    let (arn, below) = (format!("arn:aws:s3:::{bucket}"), format!("arn:aws:s3:::{bucket}/"));
+    let (resources, mut covered) = (&statement.resources, [false; 3]);
+    for (pattern, text) in resources.patterns.iter().zip(&resources.texts) {
+        let [itself, objects] = [pattern.can_match(&arn), pattern.can_match_below(&below)];
+        if !itself && !objects {
             return Err(format!(
-                "Action does not apply to any resource in the statement: '{text}' needs a resource such as arn:aws:s3:::{bucket}{keys}"
+                "Policy has invalid resource: '{text}' is neither {arn} nor in {below}*"
             ));
         }
+        covered = [covered[0] || itself, covered[1] || objects, false];
     }
-    Ok(())
+    check_fit(statement, covered, bucket, 0)
+}
+
+/// Refuses claims of other issuers than the statement's, and actions that its principals cannot use.
+fn check_of_role(statement: &Statement, account: &str) -> Parsed<()> {
+    let mut issuers = Vec::new();
+    for (of, resource) in statement.arns().filter_map(nacre_iam::account_in) {
+        match resource.strip_prefix("oidc-provider/") {
+            Some(_) if of != account => {
+                return Err(format!("'{resource}' is not of account '{account}'"));
+            }
+            issuer => issuers.extend(issuer.map(|issuer| format!("{issuer}:"))),
+        }
+    }
+    let mut keys = statement.conditions.iter().map(|condition| &condition.key);
+    if let Some(key) =
+        keys.find(|key| !is_known(key) && !issuers.iter().any(|it| key.starts_with(it)))
+    {
+        return Err(format!(
+            "the condition key '{key}' is not supported: write a claim as ISSUER:CLAIM, with ISSUER as in the Federated principal"
+        ));
+    }
+    let has = |action| statement.actions.has(action, None, &super::Steps::default());
+    match (has("sts:assumerole"), has("sts:assumerolewithwebidentity")) {
+        (true, false) if !issuers.is_empty() => {
+            Err("a Federated principal needs sts:AssumeRoleWithWebIdentity".into())
+        }
+        (false, true) if issuers.is_empty() && statement.allows => {
+            Err("sts:AssumeRoleWithWebIdentity needs a Federated principal".into())
+        }
+        _ => kinds(&statement.actions, statement.allows).map(drop),
+    }
 }
 
 /// Checks the policy of an access key or a session, or says what is wrong with it.
@@ -85,55 +175,77 @@ pub fn check_key_policy(text: &str) -> Result<(), String> {
     if text.len() > KEY_POLICY_BYTES_MAX {
         return Err(format!("the policy has {} bytes; the limit is 8 KiB", text.len()));
     }
-    check_unique(text)?;
-    Policy::parse_of_key(text)?.statements.iter().try_for_each(|statement| {
-        check_conditions(statement)?;
-        check_spaces(statement)?;
-        let texts = &statement.resources.texts;
-        let buckets = texts.iter().any(|text| !text.contains('/'));
-        let objects = texts.iter().any(|text| text.contains(['/', '*', '?']));
-        // An Allow with surplus actions is common, and grants nothing by mistake.
-        let covered = if statement.allows { [true; 2] } else { [buckets, objects] };
-        check_fit(statement, covered, "BUCKET")
-    })
+    Policy::checked(text, Kind::Identity, &|statement| check_of_identity(statement, true)).map(drop)
+}
+
+impl Statement {
+    fn arns(&self) -> impl Iterator<Item = &str> {
+        self.principals
+            .iter()
+            .filter_map(|it| if let Principal::Arn(arn) = it { Some(&**arn) } else { None })
+    }
 }
 
 impl Policy {
-    /// Reads a policy that is to be stored in `bucket`.
-    pub fn parse_new(text: &str, bucket: &str) -> Parsed<Policy> {
+    /// Every new policy passes here.
+    fn checked(text: &str, kind: Kind, check: &dyn Fn(&Statement) -> Parsed<()>) -> Parsed<Policy> {
         check_unique(text)?;
-        let policy = Policy::parse(text)?;
-        policy.check_for(bucket).map(|()| policy)
-    }
-
-    /// Refuses unknown actions, resources outside `bucket`, and actions that fit no resource.
-    fn check_for(&self, bucket: &str) -> Parsed<()> {
-        let (arn, below) = (format!("arn:aws:s3:::{bucket}"), format!("arn:aws:s3:::{bucket}/"));
-        for statement in &self.statements {
+        let policy = Policy::read(text, kind)?;
+        for statement in &policy.statements {
             check_conditions(statement)?;
             check_spaces(statement)?;
-            let (resources, mut covered) = (&statement.resources, [false; 2]);
-            for (pattern, text) in resources.patterns.iter().zip(&resources.texts) {
-                let [itself, objects] = [pattern.can_match(&arn), pattern.can_match_below(&below)];
-                if !itself && !objects {
-                    return Err(format!(
-                        "Policy has invalid resource: '{text}' is neither {arn} nor in {below}*"
-                    ));
-                }
-                covered = [covered[0] || itself, covered[1] || objects];
-            }
-            check_fit(statement, covered, bucket)?;
+            check(statement)?;
         }
-        Ok(())
+        Ok(policy)
+    }
+
+    /// Reads a policy that is to be stored in `bucket`.
+    pub fn parse_new(text: &str, bucket: &str) -> Parsed<Policy> {
+        Policy::checked(text, Kind::Bucket, &|statement| check_of_bucket(statement, bucket))
+    }
+
+    /// Reads a policy that is to be stored through IAM.
+    pub fn parse_for_iam(text: &str, account: &str, is_trust: bool) -> Parsed<Policy> {
+        let policy = match is_trust {
+            true => {
+                Policy::checked(text, Kind::Trust, &|statement| check_of_role(statement, account))?
+            }
+            false => Policy::checked(text, Kind::Identity, &|statement| {
+                check_of_identity(statement, false)
+            })?,
+        };
+        let mut seen = BTreeSet::new();
+        match policy
+            .statements
+            .iter()
+            .filter_map(|it| it.sid.clone())
+            .find(|sid| !seen.insert(sid.clone()))
+        {
+            Some(sid) => Err(format!("two statements have the Sid '{sid}'")),
+            None => Ok(policy),
+        }
     }
 
     /// The accounts that it names as principals.
-    pub fn accounts(&self) -> std::collections::BTreeSet<&str> {
+    pub fn accounts(&self) -> BTreeSet<&str> {
         let principals = self.statements.iter().flat_map(|statement| &statement.principals);
         principals
-            .filter_map(|principal| {
-                if let Principal::User(name) = principal { Some(name.as_str()) } else { None }
-            })
+            .filter_map(|it| if let Principal::Account(name) = it { Some(&**name) } else { None })
             .collect()
+    }
+
+    /// Its other principals.
+    pub fn arns(&self) -> BTreeSet<&str> {
+        self.statements.iter().flat_map(Statement::arns).collect()
+    }
+
+    /// Whether a gateway below level 3 could not read this bucket policy, and so would deny all.
+    pub fn is_later(&self, text: &str) -> bool {
+        let others = text.to_ascii_lowercase().replace("${aws:username}", "");
+        let mut conditions = self.statements.iter().flat_map(|statement| &statement.conditions);
+        others.contains("${aws:")
+            || others.contains("${jwt:")
+            || conditions.any(Condition::is_later)
+            || !self.arns().is_empty()
     }
 }

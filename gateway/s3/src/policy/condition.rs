@@ -1,8 +1,8 @@
 //! Conditions of a statement: `{OPERATOR: {KEY: VALUES}}`.
 
-use super::Facts;
 use super::kms::{KMS_KEY, is_ambiguous, name_pattern};
 use super::pattern::{Pattern, Steps};
+use super::{Facts, Kind};
 use crate::describe::unescape;
 use crate::origin::Network;
 use std::cmp::Ordering;
@@ -54,12 +54,38 @@ const KEYS: [&str; 41] = [
     "s3:x-amz-website-redirect-location",
 ];
 
-fn is_known(key: &str) -> bool {
+/// Gateways below level 3 do not know these.
+const LATER_KEYS: [&str; 18] = [
+    "aws:PrincipalIsAWSService",
+    "aws:PrincipalTag/",
+    "aws:PrincipalType",
+    "aws:RequestTag/",
+    "aws:ResourceAccount",
+    "aws:ResourceTag/",
+    "aws:TagKeys",
+    "aws:TokenIssueTime",
+    "aws:ViaAWSService",
+    "iam:PolicyARN",
+    "iam:ResourceTag/",
+    "s3:ResourceAccount",
+    "s3:ResourceTag/",
+    "s3:signatureAge",
+    "s3:TlsVersion",
+    "sts:ExternalId",
+    "sts:RoleSessionName",
+    "sts:SourceIdentity",
+];
+
+pub fn is_known(key: &str) -> bool {
+    [&KEYS[..], &LATER_KEYS, &crate::auth::CLAIMS].iter().any(|keys| is_among(keys, key))
+}
+
+fn is_among(keys: &[&str], key: &str) -> bool {
     let same = |known: &&str| match known.strip_suffix('/') {
         Some(_) => key.len() > known.len() && key.starts_with(*known),
         None => known.eq_ignore_ascii_case(key),
     };
-    KEYS.iter().any(same)
+    keys.iter().any(same)
 }
 
 /// What a value of a request is compared with.
@@ -84,7 +110,7 @@ enum Of {
 /// One test of a statement: a key of the request, compared by an operator with a list of values.
 #[derive(Debug)]
 pub struct Condition {
-    key: String,
+    pub key: String,
     wanted: Vec<Wanted>,
     of: Of,
     negated: bool,
@@ -166,8 +192,14 @@ fn mistake(operator: &str, key: &str, values: &[String]) -> Option<String> {
 impl Condition {
     /// Reads one key under an operator. The error says, for the policy's author, which key,
     /// operator or value is not understood.
-    pub fn parse(operator: &str, key: &str, values: &[String]) -> Result<Condition, String> {
-        if !is_known(key) {
+    pub fn parse(
+        operator: &str,
+        key: &str,
+        values: &[String],
+        kind: Kind,
+    ) -> Result<Condition, String> {
+        // The claims in a trust policy are checked against its providers when it is stored.
+        if !is_known(key) && kind != Kind::Trust {
             return Err(format!("the condition key '{key}' is not supported"));
         }
         let (of, base) = match operator.split_once(':') {
@@ -225,9 +257,12 @@ impl Condition {
             return false;
         }
         let values = facts.values(&self.key);
-        // A tag whose name differs in case can take access away, but never grants it.
+        // A tag whose name differs in case can take access away, but never grants it. So can
+        // the other ARNs of a user or role.
         let is_inverted = self.negated || self.presence == Some(false);
-        let aliases = match self.key.contains('/') && allows != is_inverted {
+        let is_of_member =
+            self.key.eq_ignore_ascii_case("aws:PrincipalArn") && !facts.arns().is_empty();
+        let aliases = match (self.key.contains('/') || is_of_member) && allows != is_inverted {
             true => Vec::new(),
             false => facts.aliases(&self.key),
         };
@@ -235,9 +270,8 @@ impl Condition {
         if let Some(presence) = self.presence {
             return presence != (values.is_empty() && aliases.is_empty());
         }
-        let is_wanted = |value: &String| {
-            self.wanted.iter().any(|wanted| wanted.matches(value, facts.user(), steps))
-        };
+        let is_wanted =
+            |value: &String| self.wanted.iter().any(|wanted| wanted.matches(value, facts, steps));
         if aliases.iter().any(is_wanted) {
             return !self.negated;
         }
@@ -248,8 +282,16 @@ impl Condition {
             Of::Any => values.iter().any(matches),
             // Nothing is not what is not wanted.
             Of::One if values.is_empty() => self.if_exists || self.negated,
+            // A claim such as `groups` matches if one of its values does.
+            Of::One if values.len() > 1 && !self.negated && self.is_later() => {
+                values.iter().any(matches)
+            }
             Of::One => values.iter().all(matches),
         }
+    }
+
+    pub fn is_later(&self) -> bool {
+        !is_among(&KEYS, &self.key)
     }
 
     /// Whether it is about tags of the object that is there.
@@ -266,7 +308,7 @@ impl Condition {
         };
         let key = self.key.to_ascii_lowercase();
         let says_who = ["aws:sourceip", "aws:username", "aws:userid"].contains(&&*key)
-            || key.starts_with("aws:principal");
+            || ["aws:principalarn", "aws:principalaccount"].contains(&&*key);
         // One of all values holds where there is none.
         let asks = !self.negated && !self.if_exists && self.of != Of::All;
         says_who && asks && !self.wanted.is_empty() && self.wanted.iter().all(is_small)
@@ -274,13 +316,13 @@ impl Condition {
 }
 
 impl Wanted {
-    fn matches(&self, value: &str, user: Option<&str>, steps: &Steps) -> bool {
+    fn matches(&self, value: &str, facts: &dyn Facts, steps: &Steps) -> bool {
         if !steps.take(value.len() + 1) {
             return false;
         }
         match self {
-            Wanted::Text(pattern) => pattern.matches(value, user, steps),
-            Wanted::AnyCase(pattern) => pattern.matches(&value.to_lowercase(), user, steps),
+            Wanted::Text(pattern) => pattern.matches(value, Some(facts), steps),
+            Wanted::AnyCase(pattern) => pattern.matches_lower(value, facts, steps),
             Wanted::Number(number, orderings) => {
                 let ordering =
                     value.parse::<f64>().ok().and_then(|value| value.partial_cmp(number));

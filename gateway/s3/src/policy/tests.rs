@@ -35,7 +35,7 @@ fn verdict(policy: &Policy, request: &str) -> Verdict {
         let (key, value) = pair.split_once('=').unwrap();
         values.entry(key.to_lowercase()).or_default().push(value.into());
     }
-    policy.judge(&Request { words, values })
+    policy.judge(&Request { words, values }, &Steps::default()).verdict
 }
 
 fn policy(statements: &str) -> Policy {
@@ -140,7 +140,7 @@ fn what_is_not_understood_is_refused() {
         ("\"*\"}", "\"arn:aws:sqs:::q\"}"),
         ("\"*\"}", "\"arn:aws:s3:::${aws:nobody}\"}"),
         ("\"*\"}", "\"arn:aws:s3:::b/${aws:Referer}\"}"),
-        ("\"*\", \"A", "{\"AWS\": \"arn:aws:iam::123:user/eve\"}, \"A"),
+        ("\"*\", \"A", "{\"AWS\": \"arn:aws:iam::123:group/eve\"}, \"A"),
         ("\"*\", \"A", "{\"AWS\": \"arn:aws:sts::123:eve\"}, \"A"),
         ("\"*\", \"A", "{\"AWS\": \"e*\"}, \"A"),
         ("\"*\", \"A", "{\"AWS\": []}, \"A"),

@@ -7,7 +7,7 @@ use crate::attributes::Attributes;
 use crate::error::to_s3;
 use crate::gateway::Inner;
 use crate::settings;
-use nacre_bucket::{Acl, BucketRecord, Extra};
+use nacre_bucket::{Acl, BucketRecord};
 use nacre_index::Amend;
 use s3s::dto::*;
 use s3s::{S3Result, s3_error};
@@ -75,8 +75,11 @@ pub async fn get_object_acl(
     let got = head(asker, &bucket, None).await?;
     let object = &got.version.object;
     let (of, acl): (&str, Option<Acl>) = match settings::is_owner_enforced(&bucket.record) {
-        true => (&bucket.record.owner, None),
-        false => (&object.owner, effective(&bucket.record, Extra::of(object).acl)),
+        true => (&*bucket.record.owner, None),
+        false => (
+            bucket.record.heir(&object.owner),
+            effective(&bucket.record, bucket.record.acl_of(object)),
+        ),
     };
     let (grants, owner) = (shown(acl, of), Some(owner(of)));
     Ok(GetObjectAclOutput { grants, owner, ..Default::default() })
@@ -94,7 +97,7 @@ pub async fn put_object_acl(
     if settings::is_owner_enforced(&bucket.record) {
         return Err(no_acls());
     }
-    let (of, of_bucket) = (&got.version.object.owner, &bucket.record.owner);
+    let (of, of_bucket) = (bucket.record.heir(&got.version.object.owner), &bucket.record.owner);
     let acl = match gateway.asked_acl(&asker.headers, of, of_bucket).await? {
         Some(acl) => acl,
         None => gateway.given_acl(input.access_control_policy.ok_or_else(nothing)?, of).await?,

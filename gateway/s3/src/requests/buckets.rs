@@ -3,7 +3,7 @@
 use super::settings::{
     INLINE_BYTES_MAX, acl_contradicts_ownership, check_ownership, keep, tags_document,
 };
-use crate::access::{Action, Asker};
+use crate::access::{Action, Asker, Deed};
 use crate::acl::{or_private, owner};
 use crate::error::to_s3;
 use crate::gateway::Inner;
@@ -63,7 +63,19 @@ pub async fn create_bucket(
     input: CreateBucketInput,
 ) -> S3Result<CreateBucketOutput> {
     let user = asker.account()?;
-    asker.check_key(&input.bucket, asker.deed())?;
+    let tagging = Tagging { tag_set: initial_tags(&asker.document)? };
+    let tags = super::settings::tag_fields(&tagging);
+    asker.check_key(&input.bucket, Deed { tags: Some(&tags), ..asker.deed() })?;
+    if let Some(most) = gateway.directory(user).await?.directory.buckets_max {
+        let (own, _) =
+            gateway.store.buckets(Some(user), "", "", usize::MAX).await.map_err(to_s3)?;
+        if own.len() >= most && own.iter().all(|bucket| bucket.name != input.bucket) {
+            return Err(s3_error!(
+                TooManyBuckets,
+                "the account may have {most} buckets: delete one, or ask for more"
+            ));
+        }
+    }
     let acl = gateway.asked_acl(&asker.headers, user, user).await?;
     let mut first = BucketRecord { owner: user.into(), acl, ..BucketRecord::default() };
     if let Some(object_ownership) = input.object_ownership {
@@ -101,22 +113,23 @@ pub async fn create_bucket(
     }
     let location = configuration.location_constraint;
     first.set(LOCATION, location.map(|location| location.as_str().into()));
-    let tagging = Tagging { tag_set: initial_tags(&asker.document)? };
     let mut large_tags = None;
     if !tagging.tag_set.is_empty() {
-        asker.check_key(&input.bucket, Action::TagResource.into())?;
+        asker.check_key(&input.bucket, Deed { tags: Some(&tags), ..Action::TagResource.into() })?;
         match tags_document(&tagging)? {
             tags if tags.len() > INLINE_BYTES_MAX => large_tags = Some(tags),
             tags => first.set(TAGS, Some(tags)),
         }
     }
     match gateway.store.create_bucket_with(&input.bucket, first.clone()).await {
-        // Whoever repeats himself is answered as before.
+        // As in S3, a repetition succeeds only in us-east-1.
         Err(Error::BucketExists { owner, .. }) if owner == user => {
-            if !has_settings(gateway, &input.bucket, &first, &tagging.tag_set).await? {
+            if region(&first) != "us-east-1"
+                || !has_settings(gateway, &input.bucket, &first, &tagging.tag_set).await?
+            {
                 return Err(s3_error!(
-                    BucketAlreadyExists,
-                    "you already own this bucket, but its ACL, ownership, object lock or tags differ"
+                    BucketAlreadyOwnedByYou,
+                    "you already own this bucket; its settings were not changed"
                 ));
             }
         }
@@ -248,7 +261,13 @@ pub async fn put_bucket_versioning(
             || record.setting(OBJECT_LOCK).or(record.setting(REPLICATION)).is_none()
     };
     if !bucket.change(edit).await.map_err(to_s3)? {
-        let text = "versioning cannot be suspended on a bucket with object lock or replication";
+        // Terraform matches the first text.
+        let text = match bucket.record.setting(OBJECT_LOCK) {
+            Some(_) => {
+                "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed."
+            }
+            None => "versioning cannot be suspended on a bucket with replication",
+        };
         return Err(s3_error!(InvalidBucketState, "{text}"));
     }
     Ok(PutBucketVersioningOutput::default())

@@ -4,7 +4,7 @@ use super::uploads::{Open, READS_MAX, id_of, no_upload};
 use crate::access::Asker;
 use crate::acl::check_public;
 use crate::attributes::Attributes;
-use crate::describe::{escape, stored, text, value};
+use crate::describe::{stored, text};
 use crate::digest::{Algorithm, Expected, join, kind, show_checksum};
 use crate::encryption::check_repeated;
 use crate::error::to_s3;
@@ -137,16 +137,6 @@ fn lock(open: &Open, now_ms: u64) -> Option<Lock> {
         .or(begun)
 }
 
-/// The URL of the request's object.
-fn location(asker: &Asker) -> String {
-    let scheme = if asker.origin.is_secure { "https" } else { "http" };
-    format!(
-        "{scheme}://{}{}",
-        value(&asker.headers, "host").unwrap_or_default(),
-        escape(&asker.target.path)
-    )
-}
-
 /// Whether a request that was denied is an account's retry of one that has succeeded.
 async fn is_repetition(
     asker: &Asker,
@@ -261,7 +251,7 @@ pub async fn complete_multipart_upload(
     Attributes::of(&object)?.envelope.iter().for_each(|envelope| envelope.announce(asker));
     gateway.announce_expiry(asker, &bucket, &object, stored.modified_ms).await;
     let mut output = CompleteMultipartUploadOutput {
-        location: Some(location(asker)),
+        location: Some(asker.location()),
         bucket: Some(input.bucket),
         key: Some(input.key),
         e_tag: Some(ETag::Strong(etag)),

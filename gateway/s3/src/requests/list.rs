@@ -122,7 +122,8 @@ pub async fn list_objects(
         max,
         ..List::default()
     };
-    let page = bucket.list(list).await.map_err(to_s3)?;
+    let mut page = bucket.list(list).await.map_err(to_s3)?;
+    super::list_metadata::complete(asker, &bucket, &mut page).await?;
     let names = Names::of(&input.encoding_type);
     let next = page.items.last().filter(|_| page.more).map(|item| names.item(item));
     Ok(ListObjectsOutput {
@@ -165,7 +166,8 @@ pub async fn list_objects_v2(
     };
     let (prefix, delimiter) = (bytes(&input.prefix), bytes(&input.delimiter));
     let list = List { prefix, delimiter, after, max, ..List::default() };
-    let page = bucket.list(list).await.map_err(to_s3)?;
+    let mut page = bucket.list(list).await.map_err(to_s3)?;
+    super::list_metadata::complete(asker, &bucket, &mut page).await?;
     let names = Names::of(&input.encoding_type);
     Ok(ListObjectsV2Output {
         name: Some(input.bucket),
@@ -263,7 +265,8 @@ pub async fn list_object_versions(
         max,
         ..List::default()
     };
-    let page = page_of_versions(&bucket, list).await.map_err(to_s3)?;
+    let mut page = page_of_versions(&bucket, list).await.map_err(to_s3)?;
+    super::list_metadata::complete(asker, &bucket, &mut page).await?;
     let names = Names::of(&input.encoding_type);
     let version = |item: &Item| {
         let object = object(item, names, true);

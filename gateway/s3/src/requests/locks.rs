@@ -81,7 +81,7 @@ pub async fn put_object_retention(
         asker.imply(MODE, mode.as_str().to_string());
     }
     let (bucket, got) = version(gateway, asker).await?;
-    let new = match input.retention {
+    let mut new = match input.retention {
         // An empty one takes it away.
         None | Some(ObjectLockRetention { mode: None, retain_until_date: None }) => Lock::default(),
         Some(ObjectLockRetention { mode: Some(mode), retain_until_date: Some(until) }) => {
@@ -94,6 +94,10 @@ pub async fn put_object_retention(
             ));
         }
     };
+    // A default retention has milliseconds, which clients never see.
+    if let Some(old) = got.version.lock.filter(|old| old.until_ms / 1000 == new.until_ms / 1000) {
+        new.until_ms = old.until_ms;
+    }
     let amend = Amend {
         key: asker.key()?,
         version: Some(got.version.order),

@@ -32,10 +32,15 @@ impl Draft {
         metadata: Option<Metadata>,
     ) -> S3Result<Draft> {
         let (owner, acl) = gateway.entitle(asker, bucket).await?;
+        let event = match asker.operation.name {
+            "PostObject" if crate::teams::has_level(&gateway.store) => nacre_index::Event::POSTED,
+            "CopyObject" if crate::teams::has_level(&gateway.store) => nacre_index::Event::COPIED,
+            _ => 0,
+        };
         Ok(Draft {
             lock: lock::of_request(asker, bucket)?,
             object: Object { owner, ..describe::object(&asker.headers, metadata)? },
-            attributes: Attributes { acl, ..Attributes::default() },
+            attributes: Attributes { acl, event, ..Attributes::default() },
             protection: gateway.protection(asker, bucket).await?,
         })
     }

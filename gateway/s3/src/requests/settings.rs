@@ -1,6 +1,6 @@
 //! Documents that a bucket keeps, and what they have to be.
 
-use crate::access::Asker;
+use crate::access::{Asker, Deed};
 use crate::describe::check_tags;
 use crate::error::{custom, to_s3};
 use crate::gateway::Inner;
@@ -107,13 +107,13 @@ pub async fn check_policy(bucket: &Bucket, text: &str) -> S3Result<()> {
     }
     let policy = Policy::parse_new(text, &bucket.name);
     let policy = policy.map_err(|why| s3_error!(MalformedPolicy, "{why}"))?;
-    for account in policy.accounts() {
-        if account.len() > 128 || !bucket.store().has_user(account).await.map_err(to_s3)? {
-            return Err(s3_error!(
-                MalformedPolicy,
-                "Invalid principal in policy: there is no account '{account}'"
-            ));
-        }
+    if let Some(why) =
+        crate::iam::missing_principal(bucket.store(), &policy).await.map_err(to_s3)?
+    {
+        return Err(s3_error!(MalformedPolicy, "{why}"));
+    }
+    if policy.is_later(text) {
+        crate::teams::require_level(bucket.store()).await.map_err(to_s3)?;
     }
     let blocked = settings::public_access(&bucket.record).block_public_policy == Some(true);
     if blocked && policy.is_public() {
@@ -223,6 +223,14 @@ pub async fn delete_bucket_cors(
     Ok(DeleteBucketCorsOutput::default())
 }
 
+/// A bucket's tags as policies see them.
+pub fn tag_fields(tagging: &Tagging) -> Vec<nacre_index::Field> {
+    let field = |tag: Tag| {
+        crate::describe::field(tag.key.unwrap_or_default(), tag.value.unwrap_or_default())
+    };
+    tagging.tag_set.iter().cloned().map(field).collect()
+}
+
 /// A bucket's tags as they are stored, if S3 allows them.
 pub fn tags_document(tagging: &Tagging) -> S3Result<String> {
     let pair =
@@ -237,7 +245,10 @@ pub async fn put_bucket_tagging(
     asker: &Asker,
     input: PutBucketTaggingInput,
 ) -> S3Result<PutBucketTaggingOutput> {
-    set(gateway, asker, TAGS, Some(tags_document(&input.tagging)?)).await?;
+    let (document, bucket) =
+        (tags_document(&input.tagging)?, gateway.unchecked_bucket(asker).await?);
+    asker.check(&bucket, Deed { tags: Some(&tag_fields(&input.tagging)), ..asker.deed() })?;
+    keep(gateway, &bucket, TAGS, Some(document)).await?;
     Ok(PutBucketTaggingOutput::default())
 }
 

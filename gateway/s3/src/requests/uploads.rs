@@ -172,6 +172,7 @@ pub async fn create_multipart_upload(
     input: CreateMultipartUploadInput,
 ) -> S3Result<CreateMultipartUploadOutput> {
     let bucket = gateway.bucket(asker).await?;
+    bucket.check_upload_count().await.map_err(to_s3)?;
     let algorithm = Algorithm::named(&asker.headers, ALGORITHM)?.unwrap_or(Algorithm::Crc64Nvme);
     let composite = match input.checksum_type.as_ref().map(|kind| kind.as_str()) {
         Some(ChecksumType::COMPOSITE) => true,
@@ -241,8 +242,10 @@ pub async fn abort_multipart_upload(
     let bucket = gateway.unchecked_bucket(asker).await?;
     // Without the right in the bucket, an account may still abort an upload that it owns.
     if let Err(denied) = asker.check(&bucket, asker.deed()) {
-        let is_own =
-            |open: &Open| asker.identity.user.as_ref() == Some(&open.upload.info.object.owner);
+        let is_own = |open: &Open| {
+            asker.identity.user.as_deref()
+                == Some(bucket.record.heir(&open.upload.info.object.owner))
+        };
         Open::find(asker, &bucket).await?.filter(is_own).ok_or(denied)?;
     }
     let (key, id) = (asker.key()?, id_of(&input.upload_id)?);
@@ -330,7 +333,7 @@ pub async fn list_multipart_uploads(
         key: Some(names.show(&text(&item.name))),
         upload_id: Some(hex(&item.upload)),
         initiated: Some(time(item.modified_ms)),
-        owner: Some(owner(&item.owner)),
+        owner: Some(owner(bucket.record.heir(&item.owner))),
         initiator: Some(initiator(&item.owner)),
         storage_class: Some(class(&item.class).into()),
         ..MultipartUpload::default()

@@ -3,6 +3,7 @@
 use super::record::{Record, root_keys};
 use super::{KeyPair, OBJECT, Seal, SealError};
 use crate::gateway::Inner;
+use crate::teams::{INTEGRATIONS, Integrations, Stored};
 use crate::{KeyError, MasterKeys};
 use nacre_admin::upgrade::RequireClients;
 use nacre_bucket::Store;
@@ -43,6 +44,8 @@ pub async fn reseal(store: &Store) -> Result<(), KeyError> {
         };
         store.reseal_key(&key.id, &again).await?;
     }
+    let is_stored = !Stored::read(store.meta_object(INTEGRATIONS)).await?.bytes.is_empty();
+    Integrations::update(store, &|_| is_stored).await?;
     MasterKeys::new(store.clone()).reseal().await
 }
 

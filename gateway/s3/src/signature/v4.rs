@@ -19,7 +19,7 @@ const EXPIRES_S_MAX: i64 = 7 * 24 * 3600;
 /// They describe how the body is sent, and are checked against it.
 const MAY_BE_UNSIGNED: [&str; 3] =
     ["x-amz-content-sha256", "x-amz-decoded-content-length", "x-amz-trailer"];
-const DATE: &[time::format_description::BorrowedFormatItem<'_>] =
+pub const DATE: &[time::format_description::BorrowedFormatItem<'_>] =
     format_description!("[year][month][day]T[hour][minute][second]Z");
 
 pub fn sha256(bytes: &[u8]) -> String {
@@ -62,9 +62,36 @@ impl Credential<'_> {
     }
 }
 
+/// The query of a presigned GET. `keys` are the access key and its secret.
+pub fn presign(
+    [host, path]: [&str; 2],
+    keys: [&str; 2],
+    seconds: u64,
+    mut query: Vec<(&str, String)>,
+) -> Option<String> {
+    let date = OffsetDateTime::now_utc().format(DATE).ok()?;
+    let named = format!("{}/{date:.8}/us-east-1/s3/aws4_request", keys[0]);
+    query.extend([
+        ("X-Amz-Algorithm", ALGORITHM.into()),
+        ("X-Amz-Credential", named.clone()),
+        ("X-Amz-Date", date.clone()),
+        ("X-Amz-Expires", seconds.to_string()),
+        ("X-Amz-SignedHeaders", "host".into()),
+    ]);
+    query.sort();
+    let pairs =
+        query.iter().map(|(name, value)| format!("{name}={}", escape(value).replace('/', "%2F")));
+    let (query, credential) = (Vec::from_iter(pairs).join("&"), Credential::parse(&named, "s3")?);
+    let request = format!("GET\n{}\n{query}\nhost:{host}\n\nhost\n{UNSIGNED}", escape(path));
+    let text = format!("{ALGORITHM}\n{date}\n{}\n{}", credential.scope, sha256(request.as_bytes()));
+    let signature = hmac::sign(&credential.signing_key(keys[1]), text.as_bytes());
+    Some(format!("{query}&X-Amz-Signature={}", hex(signature.as_ref())))
+}
+
 /// What a request says about its signature.
 pub struct Claim {
     pub access_key: String,
+    pub signed_ms: u64,
     credential: String,
     service: &'static str,
     date: String,
@@ -136,7 +163,11 @@ impl Claim {
         };
         let (credential, signed_headers, signature) =
             (field("Credential")?, field("SignedHeaders")?, field("Signature")?);
-        let service = if sts_body_hash.is_some() { "sts" } else { "s3" };
+        let service = match sts_body_hash {
+            None => "s3",
+            Some(_) if credential.ends_with("/iam/aws4_request") => "iam",
+            Some(_) => "sts",
+        };
         let form = || {
             malformed(
                 is_link,
@@ -175,7 +206,17 @@ impl Claim {
         let no_hash = || s3_error!(InvalidRequest, "the x-amz-content-sha256 header is required");
         let body_hash = sts_body_hash.map(String::from).or(stated).ok_or_else(no_hash)?;
         let access_key = parsed.access_key.into();
-        Ok(Claim { access_key, credential, service, date, signed_headers, signature, body_hash })
+        let signed_ms = time_s.unsigned_abs() * 1000;
+        Ok(Claim {
+            access_key,
+            signed_ms,
+            credential,
+            service,
+            date,
+            signed_headers,
+            signature,
+            body_hash,
+        })
     }
 
     pub fn verify(self, parts: &Parts, target: &Target, secret: &str) -> S3Result<ChunkSigner> {
@@ -204,7 +245,14 @@ impl Claim {
         let query = target.query.iter().filter(|(name, _)| name != "X-Amz-Signature");
         let mut query: Vec<_> =
             query.map(|(name, value)| (escaped(name), escaped(value))).collect();
-        query.sort();
+        // MinIO's clients leave the values of a repeated name in their order.
+        query.sort_by(|a, b| {
+            a.0.cmp(&b.0).then(if a.0 == "events" {
+                std::cmp::Ordering::Equal
+            } else {
+                a.1.cmp(&b.1)
+            })
+        });
         let query: Vec<String> =
             query.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let mut text = format!("{}\n", query.join("&")).into_bytes();

@@ -15,6 +15,7 @@ fn a_token_is_valid_with_its_own_key_until_it_expires() {
         secret_key: "secret".into(),
         until_ms: 1000,
         policy: Some("{ }".into()),
+        ..Session::default()
     };
     let token = session.token(&seal, "TEMPORARY").unwrap();
     let opened = |key, now_ms| match Session::open(&seal, key, &token, now_ms) {

@@ -20,7 +20,7 @@ fn an_unknown_operation_does_not_run_as_a_plain_one() {
             post("/bucket/report?restore", ""),
             delete("/bucket/report?annotation&annotationName=note"),
             delete("/spare?metadataConfiguration"),
-            delete("/spare?website"),
+            delete("/spare?logging"),
             get("/spare?abac"),
         ] {
             alice.refused(ask, "NotImplemented").await;

@@ -1,4 +1,4 @@
-//! What a gateway does beside serving requests: garbage collection, usage counters and health reports.
+//! What a gateway does beside serving requests: garbage collection, events, counters and reports.
 
 use super::certificate::Certificate;
 use nacre_admin::s3::Report;
@@ -32,7 +32,13 @@ pub async fn run(store: &Store, gc: Gc, state: &SharedState, certificate: Option
             certificate.keep_current().await;
         }
     };
-    tokio::join!(store.run_gc(gc, &told), count, renew, report(store, certificate));
+    tokio::join!(
+        store.run_gc(gc, &told),
+        count,
+        renew,
+        report(store, certificate),
+        super::delivery::run(store)
+    );
 }
 
 /// Stores the last counters, after all requests have ended.

@@ -13,7 +13,7 @@ use nacre_gateway::parse_size;
 use nacre_net::client::connect;
 use nacre_net::reactor::block_on;
 use nacre_net::tls::Credentials;
-use nacre_s3::{AccessLog, Config, Network, Server, SharedState, Transport};
+use nacre_s3::{AccessLog, Config, Endpoint, Network, Server, SharedState, Transport};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -22,6 +22,25 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 const WORKERS_MAX: usize = 64;
+
+macro_rules! assets {
+    ($($name:literal $kind:literal,)*) => {
+        &[$([$name, $kind, include_str!(concat!("../../../../mgr/web/assets/", $name))]),*]
+    };
+}
+
+/// The console shares the dashboard's style.
+const CONSOLE_FILES: &[[&str; 3]] = assets! {
+    "console.html" "text/html; charset=utf-8",
+    "console.js" "text/javascript",
+    "console-api.js" "text/javascript",
+    "console-objects.js" "text/javascript",
+    "console-settings.js" "text/javascript",
+    "console-upload.js" "text/javascript",
+    "console-widgets.js" "text/javascript",
+    "icon.svg" "image/svg+xml",
+    "style.css" "text/css; charset=utf-8",
+};
 
 #[derive(Args)]
 pub struct ServeArgs {
@@ -69,6 +88,19 @@ pub struct ServeArgs {
     /// Accept virtual-hosted-style requests to BUCKET.DOMAIN; repeat for more domains.
     #[arg(long, value_name = "DOMAIN", value_parser = domain)]
     domain: Vec<String>,
+    /// Serve the console for S3 users on this address.
+    #[arg(long, value_name = "IP:PORT")]
+    console: Option<SocketAddr>,
+    /// The URL at which browsers reach the S3 endpoint, for the console's links. Default: the
+    /// console's host, with the port of --listen.
+    #[arg(long, value_name = "URL", requires = "console", value_parser = public_url)]
+    public_url: Option<String>,
+    /// Serve websites on this address. A request's host name is the bucket's name.
+    #[arg(long, value_name = "IP:PORT")]
+    website: Option<SocketAddr>,
+    /// Serve BUCKET.DOMAIN as a website, also on --listen; repeat for more domains.
+    #[arg(long, value_name = "DOMAIN", value_parser = domain)]
+    website_domain: Vec<String>,
     /// Accept Signature Version 2 in the Authorization header, for old clients. It protects less
     /// of a request than Version 4. Presigned URLs and forms can always use it.
     #[arg(long)]
@@ -93,6 +125,19 @@ fn domain(text: &str) -> Result<String, String> {
     }
 }
 
+fn public_url(text: &str) -> Result<String, String> {
+    match text.parse::<http::Uri>() {
+        Ok(url)
+            if matches!(url.scheme_str(), Some("http" | "https"))
+                && url.path() == "/"
+                && !text.contains(['?', '#', '@', '*']) =>
+        {
+            Ok(text.trim_end_matches('/').to_lowercase())
+        }
+        _ => Err("expected https://HOST[:PORT] or http://HOST[:PORT], without a path".into()),
+    }
+}
+
 /// What every worker needs.
 #[derive(Clone)]
 struct Parts {
@@ -102,14 +147,38 @@ struct Parts {
     config: Config,
     state: Arc<SharedState>,
     cache: Option<PieceCache>,
-    addresses: Vec<SocketAddr>,
+    addresses: Vec<(SocketAddr, Endpoint)>,
     /// The first worker takes the signal: another one would miss it while it starts.
     stopping: watch::Receiver<bool>,
 }
 
 impl ServeArgs {
     pub fn run(self, context: &Context, pool: &str) -> anyhow::Result<()> {
-        check_addresses(&self.listen, self.unencrypted || self.tls || self.tls_cert.is_some())?;
+        let all = Vec::from_iter(self.endpoints().map(|(address, _)| address));
+        // They would share the port, and objects would appear in the console's origin.
+        for own in self.console.iter().chain(&self.website).filter(|own| own.port() != 0) {
+            let overlaps = |other: &&SocketAddr| {
+                other.port() == own.port()
+                    && (other.ip() == own.ip()
+                        || other.ip().is_unspecified()
+                        || own.ip().is_unspecified())
+            };
+            anyhow::ensure!(
+                all.iter().filter(overlaps).count() == 1,
+                "{own} has two uses: give each its own port"
+            );
+        }
+        anyhow::ensure!(
+            self.console.is_none() || self.public_url.is_some() || self.listen[0].port() != 0,
+            "--console needs a fixed port for --listen, or --public-url"
+        );
+        for site in &self.website_domain {
+            anyhow::ensure!(
+                !self.domain.iter().any(|api| format!(".{api}").ends_with(&format!(".{site}"))),
+                "--website-domain {site} would hide --domain: use one such as web.{site}"
+            );
+        }
+        check_addresses(&all, self.unencrypted || self.tls || self.tls_cert.is_some())?;
         anyhow::ensure!(
             (32 << 20..=1 << 40).contains(&self.body_memory),
             "--body-memory must be from 32M to 1T"
@@ -127,6 +196,15 @@ impl ServeArgs {
         block_on(self.serve(context.credentials()?, context.timeout, pool))?
     }
 
+    fn endpoints(&self) -> impl Iterator<Item = (SocketAddr, Endpoint)> + Clone {
+        let others =
+            [self.console.zip(Some(Endpoint::Console)), self.website.zip(Some(Endpoint::Website))];
+        self.listen
+            .iter()
+            .map(|address| (*address, Endpoint::S3))
+            .chain(others.into_iter().flatten())
+    }
+
     fn certificate_source(&self, credentials: &Credentials) -> anyhow::Result<Option<Source>> {
         if !self.tls {
             return Ok(self
@@ -135,8 +213,10 @@ impl ServeArgs {
                 .zip(self.tls_key.clone())
                 .map(|(chain, key)| Source::Files { chain, key }));
         }
-        let addresses =
-            self.listen.iter().map(SocketAddr::ip).filter(|address| !address.is_unspecified());
+        let addresses = self
+            .endpoints()
+            .map(|(address, _)| address.ip())
+            .filter(|address| !address.is_unspecified());
         let mut names: Vec<String> = self
             .tls_name
             .iter()
@@ -144,7 +224,12 @@ impl ServeArgs {
             .chain(addresses.clone().map(|address| address.to_string()))
             .collect();
         names.extend(addresses.filter(|address| address.is_loopback()).map(|_| "localhost".into()));
-        names.extend(self.domain.iter().flat_map(|domain| [domain.clone(), format!("*.{domain}")]));
+        names.extend(
+            self.domain
+                .iter()
+                .chain(&self.website_domain)
+                .flat_map(|domain| [domain.clone(), format!("*.{domain}")]),
+        );
         names.sort();
         names.dedup();
         anyhow::ensure!(
@@ -156,14 +241,14 @@ impl ServeArgs {
 
     /// Workers share their sockets, so their own `bind` does not fail on another gateway's.
     fn check_unused(&self) -> anyhow::Result<()> {
-        for address in self.listen.iter().filter(|_| !self.reuse_port) {
+        for (address, _) in self.endpoints().filter(|_| !self.reuse_port) {
             // It must not listen: a readiness probe would take that for the gateway.
             let socket = match address.is_ipv4() {
                 true => tokio::net::TcpSocket::new_v4()?,
                 false => tokio::net::TcpSocket::new_v6()?,
             };
             socket.set_reuseaddr(true)?;
-            if let Err(error) = socket.bind(*address)
+            if let Err(error) = socket.bind(address)
                 && error.kind() == std::io::ErrorKind::AddrInUse
             {
                 anyhow::bail!(
@@ -208,21 +293,29 @@ impl ServeArgs {
             certificate.as_ref().map(|certificate| certificate.current.clone());
         transport.trusted_proxies.clone_from(&self.trusted_proxy);
         transport.sse_c_without_tls = self.allow_sse_c_without_tls;
+        let scheme = if certificate.is_some() { "https" } else { "http" };
+        transport.website_domains.clone_from(&self.website_domain);
+        transport.console_files = CONSOLE_FILES;
+        transport.public_url =
+            self.public_url.clone().unwrap_or(format!("{scheme}://*:{}", self.listen[0].port()));
         let state = SharedState::new(&config, access_log, transport);
         let signal = tokio::task::spawn_local(nacre_process::shutdown());
         let server = Server::with_state(store.clone(), config.clone(), state.clone()).await?;
         self.check_unused()?;
-        let addresses = self
-            .listen
-            .iter()
-            .map(|address| server.listen(*address))
-            .collect::<Result<Vec<_>, _>>()?;
+        let listen =
+            |(address, endpoint)| server.listen_as(address, endpoint).map(|it| (it, endpoint));
+        let addresses = self.endpoints().map(listen).collect::<Result<Vec<_>, _>>()?;
         Server::spawn_deferred_work(store.clone());
-        for address in &addresses {
-            let scheme = if certificate.is_some() { "https" } else { "http" };
-            tracing::info!("serving buckets of pool {pool} on {scheme}://{address}");
-        }
-        let pusher = gateways::s3(connection.cluster(), &addresses, pool, state.clone());
+        let console = announce(&addresses, scheme, pool);
+        let usage = std::rc::Rc::new(super::usage::Usage::default());
+        let (requests, stored, name) = (state.clone(), usage.clone(), pool.to_owned());
+        let pusher = gateways::s3(connection.cluster(), &[addresses[0].0], pool, move |samples| {
+            requests.collect_metrics(samples);
+            stored.collect(&name, samples);
+            console.iter().for_each(|url| {
+                samples.add(nacre_metrics::table::nacre_s3_console_info, &[url], 1)
+            });
+        });
         let (stop, stopping) = watch::channel(false);
         let parts = Parts {
             credentials,
@@ -251,6 +344,7 @@ impl ServeArgs {
         let _ = sd_notify::notify(false, &[sd_notify::NotifyState::Ready]);
         tokio::select! {
             _ = signal => {}
+            () = usage.keep_current(&store) => {}
             () = background::run(&store, self.gc(), &state, certificate.as_ref()) => {}
         }
         stop.send_replace(true);
@@ -278,8 +372,8 @@ impl Parts {
         let store = open(&connection.cluster(), &self.pool).await.context("cannot serve")?;
         store.set_piece_cache(self.cache);
         let server = Server::with_state(store.clone(), self.config, self.state).await?;
-        for address in self.addresses {
-            server.listen(address)?;
+        for (address, endpoint) in self.addresses {
+            server.listen_as(address, endpoint)?;
         }
         Server::spawn_deferred_work(store);
         // An error means that the first worker has ended.
@@ -288,6 +382,23 @@ impl Parts {
         connection.shutdown().await;
         Ok(())
     }
+}
+
+/// Logs the addresses, and returns the console's URL.
+fn announce(addresses: &[(SocketAddr, Endpoint)], scheme: &str, pool: &str) -> Option<String> {
+    for (address, endpoint) in addresses {
+        let what = match endpoint {
+            Endpoint::Console => "the console",
+            Endpoint::Website => "websites",
+            _ => "buckets",
+        };
+        tracing::info!("serving {what} of pool {pool} on {scheme}://{address}");
+    }
+    let (address, _) = addresses.iter().find(|(_, endpoint)| *endpoint == Endpoint::Console)?;
+    Some(match address.ip().is_unspecified() {
+        true => format!("{scheme}://{}:{}", nacre_net::host::host_name(), address.port()),
+        false => format!("{scheme}://{address}"),
+    })
 }
 
 /// Refuses addresses that other machines reach, unless that is `known`.

@@ -27,6 +27,10 @@ const JOB: Field = field("job", "Job", "Such as backup/nightly", Required);
 const LIMITED: Field =
     field("kind", "Limit of", "", Choice(&["image", "subvolume", "bucket", "pool", "id"]));
 const PATH: Field = field("name", "Name", "POOL/IMAGE, FS/SUBVOLUME, BUCKET or POOL", Required);
+const SCHEDULED: Field = field("kind", "Snapshots of", "", Choice(&["image", "subvolume", "fs"]));
+const VOLUME: Field = field("name", "Name", "POOL/IMAGE, FS/SUBVOLUME or FS", Required);
+const DIRECTORY: Field = field("path", "Directory", "Empty for all of it", Optional);
+const SCOPE: Field = field("who", "For", "Such as global, osd or osd.3", Required);
 const PG: Field = field("pg", "PG", "Such as 1.0", Required);
 const ENTITY: Field = field("entity", "Entity", "Such as client.web", Required);
 
@@ -150,6 +154,31 @@ actions! {
     SNAPSHOT_DELETE "snapshot-delete" "images" OsdWrite CONFIRM "Delete snapshot"
         "This cannot be undone."
         "image snap rm {snapshot}" [SNAPSHOT];
+    IMAGE_ROLLBACK "image-rollback" "images" OsdWrite CONFIRM "Roll back image"
+        "Everything that was written after the snapshot is lost. Stop the image's user first."
+        "image snap rollback {snapshot}" [SNAPSHOT];
+    SCHEDULE_ADD "schedule-add" "schedules" MonWrite PLAIN "Add schedule"
+        "Replaces an earlier schedule, and removes its snapshots beyond these numbers."
+        "schedule add --{kind}={name} --path={path} --every={every} --keep={keep} \
+         --keep-daily={daily} --keep-weekly={weekly} --keep-monthly={monthly}" [
+            SCHEDULED,
+            VOLUME,
+            DIRECTORY,
+            field("every", "Every", "Such as 15m, 6h or 1d", Required),
+            field("keep", "Keep the newest", "Such as 24", Required),
+            field("daily", "Also keep days", "", Optional),
+            field("weekly", "Also keep weeks", "", Optional),
+            field("monthly", "Also keep months", "", Optional),
+        ];
+    SCHEDULE_RM "schedule-rm" "schedules" MonWrite PLAIN "Remove schedule"
+        "Its snapshots stay."
+        "schedule rm --{kind}={name} --path={path}" [SCHEDULED, VOLUME, DIRECTORY];
+    CONFIG_SET "config-set" "settings" MonWrite PLAIN "Change setting"
+        "Running daemons apply it without a restart."
+        "config set {who} {name} {value}" [NAME, SCOPE, field("value", "Value", "", Required)];
+    CONFIG_RM "config-rm" "settings" MonWrite PLAIN "Reset setting"
+        "The value of a broader scope applies again, or else the default."
+        "config rm {who} {name}" [NAME, SCOPE];
     IMAGE_CLONE "image-clone" "images" OsdWrite PLAIN "Clone snapshot"
         "Creates a copy-on-write image in the same pool and namespace."
         "image clone {snapshot} {image}"
@@ -176,6 +205,9 @@ actions! {
     S3_KEY_CREATE "s3-key-create" "buckets" OsdWrite PLAIN "Create access key"
         "Creates another key for an account. Copy its secret: it cannot be looked up later."
         "s3 key create {name} --pool={pool}" [field("name", "Account", "", Required), S3_POOL];
+    S3_KEY_REVOKE "s3-key-revoke" "buckets" OsdWrite CONFIRM "Revoke access key"
+        "The key, its sessions and its links stop working at once."
+        "s3 key rm {key} --pool={pool}" [field("key", "Access key", "", Required), S3_POOL];
     BUCKET_QUOTA "bucket-quota" "buckets" OsdWrite PLAIN "Set bucket quota"
         "The quota counts all versions, and the parts of incomplete uploads. 0 allows nothing."
         "s3 quota set --bucket={bucket} --size={size} --objects={objects} --pool={pool}"

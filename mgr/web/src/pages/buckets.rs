@@ -1,6 +1,8 @@
-//! S3 buckets and accounts of one pool. Access keys are never read.
+//! S3 buckets and accounts of one pool. Secret keys are never read.
 
-use crate::actions::table::{BUCKET_QUOTA, BUCKET_QUOTA_REMOVE, S3_KEY_CREATE, S3_USER_CREATE};
+use crate::actions::table::{
+    BUCKET_QUOTA, BUCKET_QUOTA_REMOVE, S3_KEY_CREATE, S3_KEY_REVOKE, S3_USER_CREATE,
+};
 use crate::cache::Data;
 use crate::format::{self, bytes, count, number, or_dash, time};
 use crate::layout::Page;
@@ -122,6 +124,7 @@ pub async fn list(view: &View<'_>) -> Page {
         }
         None => Default::default(),
     };
+    let keys = keys(view, pool).await;
     let body = html! {
         .toolbar {
             (tabs("pool", pool, pools.iter().map(|name| (name.as_str(), name.as_str()))))
@@ -130,6 +133,7 @@ pub async fn list(view: &View<'_>) -> Page {
         (listed.show(|_| html! {
             .card { (buckets) } (card("Accounts", accounts))
         }))
+        (card("Access keys", keys))
     };
     let summary = listed.fresh().map(|(buckets, users)| {
         format!("{} and {}.", count(buckets.len(), "bucket"), count(users.len(), "account"))
@@ -186,4 +190,34 @@ async fn accounts(view: &View<'_>, pool: &str, all: &[User]) -> Markup {
             rows))
         (widgets::omitted(found.len()))
     }
+}
+
+async fn keys(view: &View<'_>, pool: &str) -> Markup {
+    let (own_pool, matches) = (pool.to_owned(), matcher(&view.query));
+    let read = async move |store: Store| {
+        let (mut all, mut rows) = (store.access_keys(None).await?, Vec::new());
+        all.retain(|key| matches(&key.user) || matches(&key.id));
+        for key in all.iter().take(PAGE_ROWS) {
+            rows.push((key.clone(), store.last_key_use(&key.id).await?));
+        }
+        Ok((rows, all.len()))
+    };
+    let name = format!("keys {pool:?} {:?}", view.query.get("q"));
+    view.fetch(name, USAGE_PERIOD, |cluster| with_store(cluster, own_pool, read)).await.show(
+        |(rows, count)| {
+            let rows = rows.iter().map(|(key, used_ms)| {
+                let revoke =
+                    view.button("Revoke", &S3_KEY_REVOKE, &[("key", &key.id), ("pool", pool)]);
+                html! {
+                        td { code { (key.id) } }
+                        td { (key.user) }
+                        td { (time(key.created_ms)) }
+                        td { (or_dash(used_ms.map(time))) }
+                        td.n { (revoke) }
+                }
+            });
+            let headings = ["Key", "Account", "Created (UTC)", "Last used (UTC)", ">Actions"];
+            html! { (table("access keys", &headings, rows)) (widgets::omitted(*count)) }
+        },
+    )
 }

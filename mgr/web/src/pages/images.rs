@@ -1,8 +1,8 @@
 //! Block images: those of one pool or namespace, its trash, and the page of one image.
 
 use crate::actions::table::{
-    IMAGE_CLONE, IMAGE_CREATE, IMAGE_RESIZE, IMAGE_RESTORE, IMAGE_TRASH, SNAPSHOT_CREATE,
-    SNAPSHOT_DELETE,
+    IMAGE_CLONE, IMAGE_CREATE, IMAGE_RESIZE, IMAGE_RESTORE, IMAGE_ROLLBACK, IMAGE_TRASH,
+    SNAPSHOT_CREATE, SNAPSHOT_DELETE,
 };
 use crate::format::{self, bytes, count, number, or_dash, time};
 use crate::layout::Page;
@@ -78,17 +78,18 @@ pub async fn list(view: &View<'_>) -> Page {
     paths.extend(namespaces.map(|name| format!("{pool}/{name}")).chain(granted));
     paths.sort();
     paths.dedup();
+    let order = if view.query.get("order") == "load" { "name" } else { "load" };
     let images = image_table(view, &path, names.value.as_deref().map_or(&[], Vec::as_slice)).await;
     let body = html! {
         .toolbar {
             (tabs("pool", &path, paths.iter().map(|path| (path.as_str(), path.as_str()))))
+            a.button href=(view.query.link_with("order", order)) { "Order all by " (order) }
             (widgets::search(&view.query, "Image name"))
         }
         .card { (names.show(|_| images)) }
         (card("Trash", trash))
     };
-    let summary =
-        |names: &Vec<_>| format!("{} in {path}, the busiest first.", count(names.len(), "image"));
+    let summary = |names: &Vec<_>| format!("{} in {path}.", count(names.len(), "image"));
     Page {
         summary: names.fresh().map(summary).unwrap_or_default(),
         command: format::command(&["image", "ls", &path]),
@@ -107,7 +108,9 @@ async fn image_table(view: &View<'_>, path: &str, all: &[(String, String)]) -> M
     let matches = widgets::matcher(&view.query);
     let found = all.iter().filter(|(name, _)| matches(name));
     let mut found: Vec<_> = found.map(|(name, id)| (name, load(id))).collect();
-    found.sort_by_key(|(_, load)| Reverse(*load));
+    if view.query.get("order") == "load" {
+        found.sort_by_key(|(_, load)| Reverse(*load));
+    }
     let (shown, pager) = paged(&view.query, &found, PAGE_ROWS);
     let mut names: Vec<String> = shown.iter().map(|(name, _)| (*name).clone()).collect();
     names.sort();
@@ -167,10 +170,25 @@ pub async fn one(view: &View<'_>) -> Option<Page> {
     let (own_path, own_name) = (path.to_owned(), name.to_owned());
     let read = async move |cluster: Cluster| {
         let pool = cluster.image_pool(&own_path).await?;
-        Ok((pool.migrated_image_info(&own_name).await?, pool.image_owners(&own_name).await))
+        let info = pool.migrated_image_info(&own_name).await?;
+        let parent = pool.image_parent(&info).await.ok().map(|parent| {
+            parent.map_or("none".into(), |it| {
+                format!("{}/{}@{}", it.pool.path(), it.name, it.snapshot.1)
+            })
+        });
+        Ok((info, parent, pool.image_owners(&own_name).await))
     };
-    let body =
-        view.fetch(format!("image {image}"), OSD_PERIOD, read).await.show(|(info, owners)| {
+    let (own_path, own_name) = (path.to_owned(), name.to_owned());
+    let count = async move |cluster: Cluster| {
+        let pool = cluster.image_pool(&own_path).await?;
+        pool.migrated_image_info(&own_name).await?;
+        pool.image_usage(&own_name, &|_| ()).await
+    };
+    let usage = view.fetch_later(format!("space {image}"), OSD_PERIOD * 12, count).await;
+    let usage = usage.fresh().filter(|usage| usage.unknown_objects == 0);
+    let of_snapshots = usage.map(|it| bytes(it.snapshots.iter().map(|(_, bytes)| bytes).sum()));
+    let body = view.fetch(format!("image {image}"), OSD_PERIOD, read).await.show(
+        |(info, parent, owners)| {
             let writer = owners.as_ref().ok().map(|owners| {
                 let live = owners.iter().find(|owner| !owner.lease_left.is_zero());
                 live.map_or("none".into(), |owner| format!("{} {}", owner.who, owner.place))
@@ -179,7 +197,9 @@ pub async fn one(view: &View<'_>) -> Option<Page> {
                 ("Size", bytes(info.size)),
                 ("Object size", bytes(info.object_bytes)),
                 ("Created (UTC)", time(info.created_ms)),
-                ("Clone", if info.parent.is_some() { "yes" } else { "no" }.into()),
+                ("Used", or_dash(usage.map(|usage| bytes(usage.bytes)))),
+                ("Used by snapshots", or_dash(of_snapshots)),
+                ("Parent", or_dash(parent.as_ref())),
                 ("Writer", or_dash(writer)),
             ]);
             let (snapshots, pager) = paged(&view.query, &info.snapshots, PAGE_ROWS);
@@ -193,7 +213,8 @@ pub async fn one(view: &View<'_>) -> Option<Page> {
                         (view.button("Clone", &IMAGE_CLONE,
                             &[("snapshot", &name), ("image", &format!("{path}/"))]))
                         " "
-                        (view.button("Delete", &SNAPSHOT_DELETE, &[("snapshot", &name)]))
+                        (view.button("Roll back", &IMAGE_ROLLBACK, &[("snapshot", &name)])) " "
+                    (view.button("Delete", &SNAPSHOT_DELETE, &[("snapshot", &name)]))
                     }
                 }
             });
@@ -213,7 +234,8 @@ pub async fn one(view: &View<'_>) -> Option<Page> {
                     }
                 }))
             }
-        });
+        },
+    );
     let buttons = html! {
         @for (label, action) in [("Snapshot", &SNAPSHOT_CREATE), ("Grow", &IMAGE_RESIZE),
             ("Move to trash", &IMAGE_TRASH)] {

@@ -18,6 +18,18 @@ pub enum BucketCommand {
         #[arg(long)]
         user: Option<String>,
     },
+    /// Give a bucket, and its owner's objects in it, to another account.
+    ///
+    /// Its notifications end.
+    Chown {
+        /// Bucket name.
+        bucket: String,
+        /// The new owner's account.
+        user: String,
+        /// Keep the bucket's policy, with whatever it grants to the former owner.
+        #[arg(long)]
+        keep_policy: bool,
+    },
     /// Delete an empty bucket.
     Rm {
         /// Bucket name.
@@ -52,6 +64,18 @@ impl BucketCommand {
                         output::rows(list, &[("BUCKET", "bucket"), ("OWNER", "owner")])
                     });
                 }
+                BucketCommand::Chown { bucket, user, keep_policy } => {
+                    let bucket = store.bucket(&bucket).await?;
+                    nacre_s3::teams::require_level(&store).await?;
+                    anyhow::ensure!(
+                        bucket.record.setting(nacre_bucket::REPLICATION).is_none(),
+                        "the bucket is replicated for its present owner: delete those rules first"
+                    );
+                    anyhow::ensure!(keep_policy || bucket.record.setting("policy").is_none(), "the bucket's policy may name its present owner: delete it, or add --keep-policy");
+bucket.set_owner(&user).await?;
+// The former owner may have subscribed again just before the change.
+if bucket.read_events().await?.is_some_and(|it| it.subscription.owner != user) { bucket.subscribe(0, "").await?; }
+                    }
                 BucketCommand::Rm { bucket } => {
                     let _progress = progress::waiting("removing the bucket");
                     store.remove_bucket(&bucket).await?;

@@ -3,7 +3,7 @@
 //! The released [`Call`] cannot gain a variant. So these travel in a `Get` or an `Amend` without
 //! a key, which earlier releases refuse.
 
-use super::{Amend, Call, Condition, Done, Get, Request, Stored};
+use super::{Amend, Call, Condition, Done, Event, EventPage, Get, Request, Stored};
 use crate::check::{Invalid, ROW_BYTES_MAX};
 use bytes::Bytes;
 use prost::Message as _;
@@ -171,11 +171,29 @@ log_calls! {
         #[prost(message, required, tag = "1")] amend: Amend,
         #[prost(bytes = "bytes", tag = "2")] extra: Bytes,
     }
+    /// Reads the events that follow this one, in the range of its key.
+    ReadEvents = "8" in get -> EventPage {
+        #[prost(bytes = "bytes", tag = "1")] key: Bytes,
+        #[prost(uint64, tag = "2")] sequence: u64,
+    }
+    /// Chooses the kinds of event that a range records, unless a later subscription has. It is
+    /// refused like [`SwitchLog`].
+    RecordEvents = "9" in amend -> Done {
+        #[prost(bytes = "bytes", tag = "1")] key: Bytes,
+        #[prost(bytes = "bytes", tag = "2")] high: Bytes,
+        #[prost(uint32, tag = "3")] kinds: u32,
+        #[prost(uint64, tag = "4")] subscription: u64,
+    }
+    /// Removes events, or stores their `delivered` if that is not empty. Events outside the range
+    /// of the first one stay as they are.
+    SettleEvents = "10" in amend -> Done {
+        #[prost(message, repeated, tag = "1")] events: Vec<Event>,
+    }
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct LogCall {
-    #[prost(oneof = "LogAsk", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "LogAsk", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     ask: Option<LogAsk>,
 }
 
@@ -201,7 +219,13 @@ impl LogAsk {
     fn decode(call: Option<&Bytes>, reads: bool) -> Result<LogAsk, Invalid> {
         call.filter(|call| call.len() <= ROW_BYTES_MAX)
             .and_then(|call| LogCall::decode(call.clone()).ok()?.ask)
-            .filter(|ask| reads == matches!(ask, LogAsk::ReadLog(_) | LogAsk::GetLogged(_)))
+            .filter(|ask| {
+                reads
+                    == matches!(
+                        ask,
+                        LogAsk::ReadLog(_) | LogAsk::GetLogged(_) | LogAsk::ReadEvents(_)
+                    )
+            })
             .ok_or_else(|| Invalid("a key has at least one byte".into()))
     }
 }

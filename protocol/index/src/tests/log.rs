@@ -146,3 +146,20 @@ fn the_formats_are_stable() {
     let entry = &range.rows[&b"pk\0\x01\0\0\0\0\0\0\0\x07"[..]];
     assert_eq!(entry[..], *b"\x10\x07\x18\xe8\x07\x20\x01\x28\x01");
 }
+
+#[test]
+fn events_outlast_their_versions_and_an_old_subscription_changes_nothing() {
+    let mut range = Range::new();
+    let record = |kinds, version| RecordEvents::new(Bytes::new(), Bytes::new(), kinds, version);
+    range.ok(record(Event::PUT | Event::DELETED, 2));
+    range.ok(record(0, 1));
+    range.ok(small("k", "x"));
+    range.ok(small("k", "xy"));
+    range.ok(one(target("k", None), Versioning::Off));
+    let events = range.ok(ReadEvents::new(Bytes::new(), 0)).events;
+    let kinds = Vec::from_iter(events.iter().map(|event| (event.kind, event.size)));
+    assert_eq!(kinds, [(Event::PUT, 1), (Event::PUT, 2), (Event::DELETED, 2)]);
+    range.ok(SettleEvents::new(vec![events[0].receipt(vec![]), events[1].receipt(vec![7])]));
+    let left = range.ok(ReadEvents::new(Bytes::new(), 0)).events;
+    assert_eq!(left, [Event { delivered: vec![7], ..events[1].clone() }, events[2].clone()]);
+}

@@ -7,8 +7,8 @@ use anyhow::Context as _;
 use nacre_runtime::tls::{ClusterCa, Credentials, Identity, MonAddress};
 use nacre_types::EntityName;
 use nacre_web::{Dashboard, Principal};
-use nacre_wire::ErrorCode;
 use nacre_wire::messages::CommandReply;
+use nacre_wire::{ErrorCode, OpError};
 
 /// Replies with a single-use login code.
 pub async fn login(
@@ -17,21 +17,45 @@ pub async fn login(
     dashboard: &Dashboard,
     local: &LocalCommand,
 ) -> CommandReply {
-    let (entity, incarnation) = (local.from.entity.clone(), local.incarnation);
+    match admit(mon, viewers, local.from.entity.clone(), local.incarnation).await {
+        Ok(principal) => {
+            CommandReply { message: dashboard.login_code(principal), ..CommandReply::default() }
+        }
+        Err(error) => refusal(error.code, error.message),
+    }
+}
+
+/// For a user whom the OpenID provider has vouched for.
+pub async fn admit_role(
+    mon: MonHandle,
+    viewers: Viewers,
+    entity: EntityName,
+) -> anyhow::Result<Principal> {
+    let name = entity.clone();
+    let incarnation = mon.with(move |mon, _| Incarnation::of(mon.authmap(), &name)).await;
+    let incarnation = incarnation
+        .with_context(|| format!("there is no {entity}: create it with `nacre auth get`"))?;
+    Ok(admit(&mon, viewers, entity, incarnation).await?)
+}
+
+async fn admit(
+    mon: &MonHandle,
+    viewers: Viewers,
+    entity: EntityName,
+    incarnation: Incarnation,
+) -> Result<Principal, OpError> {
     let (name, ca) = (entity.clone(), viewers.newest_ca());
     let is_allowed = move || viewers.contains(&name, incarnation) && viewers.newest_ca() == ca;
     if !is_allowed() {
         let text =
             format!("{entity} may not use the dashboard: that needs a client with mon 'allow r'");
-        return refusal(ErrorCode::NotPermitted, text);
+        return Err(OpError::new(ErrorCode::NotPermitted, text));
     }
-    match issue(mon, entity, incarnation).await {
-        Ok(credentials) => {
-            let code = dashboard.login_code(Principal::new(credentials, is_allowed));
-            CommandReply { message: code, ..CommandReply::default() }
-        }
-        Err(error) => refusal(ErrorCode::Internal, error.to_string()),
-    }
+    let issued = issue(mon, entity, incarnation).await;
+    Ok(Principal::new(
+        issued.map_err(|error| OpError::new(ErrorCode::Internal, error.to_string()))?,
+        is_allowed,
+    ))
 }
 
 pub async fn issue(

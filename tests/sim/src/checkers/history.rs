@@ -70,6 +70,8 @@ pub struct History {
     pub lifecycle: super::lifecycle::Model,
     /// The quotas, and what is certainly stored.
     pub quotas: super::quotas::Model,
+    /// The puts that must have events, and the events that were read.
+    pub events: super::events::Model,
 }
 
 /// Names an operation in a history until it is answered.

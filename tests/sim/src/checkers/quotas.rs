@@ -34,7 +34,9 @@ pub fn check(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
         stores[0].walk(Duration::ZERO).await.map_err(text)?;
         for bucket in 0..BUCKETS {
             compare(&stores[0], &history, bucket).await?;
+            super::events::deliver(&stores[0], &history, bucket, true).await.map_err(text)?;
         }
+        history.borrow().events.check()?;
         for bucket in 0..BUCKETS {
             let bucket = gateways::bucket(&stores[0], bucket).await.map_err(text)?;
             clear(&bucket, &Bytes::new()).await.map_err(text)?;

@@ -110,8 +110,13 @@ async fn process(mut worker: Worker, keys: &RefCell<Keys>) {
     let (number, clock) = (worker.number, worker.clock.clone());
     let task = |_| QuotaTask { worker: worker.fork(number), store: &store, keys }.run();
     let tasks = pin!(join_all((0..TASKS).map(task).collect::<Vec<_>>()));
+    let history = worker.history.clone();
     let passes = async {
         loop {
+            for bucket in 0..BUCKETS {
+                // Events stay until they are settled, so the next pass finds them.
+                let _ = crate::checkers::events::deliver(&store, &history, bucket, false).await;
+            }
             clock.sleep(PASS_PERIOD).await;
             // The next pass tries again.
             let _ = store.collect(GC).await;
@@ -258,11 +263,14 @@ impl QuotaTask<'_> {
         let began: Generations = history.borrow().quotas.generations();
         let least = [0, 1].map(|unit| old[unit].min(new[unit]));
         history.borrow_mut().quotas.store(key.bucket, &key.name, least);
+        let is_part = after.upload.is_some() && after.versions == key.versions;
+        let has_event = !is_part && history.borrow().events.subscribed.contains(&key.bucket);
         let result = request.await;
         let mut history = history.borrow_mut();
         match result {
             Ok(_) => {
                 history.quotas.grew(key.bucket, [0, 1].map(|unit| new[unit] > old[unit]), began);
+                *history.events.owed.entry(key.name.clone()).or_default() += usize::from(has_event);
                 *key = after;
             }
             Err(Error::QuotaExceeded(_)) => reached("quotas: a put was refused"),
