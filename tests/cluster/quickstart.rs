@@ -106,6 +106,7 @@ fn the_demo_avoids_a_taken_port_and_restores_only_what_is_missing() -> anyhow::R
     says(&run(Command::new("nbdinfo").arg("--size").arg(field("nbd_uri")?))?, &["1073741824"])?;
     let get = |url: &str| run(Command::new("curl").args(["-sSL", "--noproxy", "*", "-b", "", url]));
     says(&get(&format!("{}/absent", field("s3_endpoint")?))?, &["<Error>"])?;
+    says(&get(&format!("{}/", field("s3_console")?))?, &["console.js"])?;
     says(&get(read("dashboard.url")?.trim())?, &["Overview"])?;
     cluster.dev("stop", "osd.1")?;
     wait_for("the dashboard to advise 'dev start'", Duration::from_secs(60), || {

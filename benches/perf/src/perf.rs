@@ -6,6 +6,7 @@ mod backup;
 mod balancer;
 mod buckets;
 mod clones;
+mod console;
 mod dashboard;
 mod delayed_disk;
 mod endpoint;
@@ -25,6 +26,7 @@ mod side;
 mod split;
 mod startup;
 mod subvolumes;
+mod teams;
 mod threads;
 mod versus;
 
@@ -70,6 +72,10 @@ usage:
       objects put, read and listed, also at another endpoint
   cargo xtask perf keys     [--keys N]
       lists of 1,000 keys in a bucket of ten thousand, and in one of N, ten million unless given
+  cargo xtask perf teams    [--seconds S] [--rounds N]
+      small PUTs and GETs of a user with ten policies and notifications, beside an account's without
+  cargo xtask perf console  [--keys N]
+      how long Chromium takes to open a folder among N keys, a million unless given
   cargo xtask perf library  [--seconds S] [--size 1G] [--rounds N]
       4 KiB random reads and writes through the Rust library, in turns with `nacre image bench`
   cargo xtask perf threads  [--seconds S]
@@ -118,7 +124,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         size: "1G".into(),
         snapshots: 100,
         subscribers: 100,
-        keys: 10_000_000,
+        keys: if what == "console" { 1_000_000 } else { 10_000_000 },
         views: 100_000,
         files: 100_000,
         subvolumes: 1000,
@@ -161,6 +167,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         "ageing" => ageing::run(&args),
         "backup" => backup::measure(&args),
         "clones" => clones::run(&args),
+        "console" => console::run(&args),
         "dashboard" => dashboard::run(&args),
         "metrics" => metrics::run(&args),
         "qos" => qos::measure(&args),
@@ -175,6 +182,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         "images" => images::run(&args),
         "keys" => keys::run(&args),
         "library" => library::run(&args),
+        "teams" => teams::run(&args),
         "threads" => threads::run(&args),
         "versus" => versus::run(&args),
         "s3" => buckets::run(&args),

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! bucket_fill CREDENTIALS BUCKET KEYS     keys are the numbers from 0 on, of nine digits
+//! bucket_fill CREDENTIALS BUCKET KEYS N   the same in folders of N keys: 00/, 01/ and so on
 //! ```
 
 use nacre_bucket::Store;
@@ -20,13 +21,24 @@ const EMPTY_MD5: &str = "d41d8cd98f00b204e9800998ecf8427e";
 
 fn main() -> Outcome<()> {
     let words: Vec<String> = std::env::args().skip(1).collect();
-    let [credentials, bucket, keys] = words.as_slice() else {
-        return Err("usage: bucket_fill CREDENTIALS BUCKET KEYS".into());
+    let [credentials, bucket, keys, more @ ..] = words.as_slice() else {
+        return Err("usage: bucket_fill CREDENTIALS BUCKET KEYS [N]".into());
     };
-    block_on(fill(Credentials::load(Path::new(credentials))?, bucket.clone(), keys.parse()?))?
+    let (credentials, keys) = (Credentials::load(Path::new(credentials))?, keys.parse()?);
+    block_on(fill(
+        credentials,
+        bucket.clone(),
+        keys,
+        more.first().map(|it| it.parse()).transpose()?,
+    ))?
 }
 
-async fn fill(credentials: Credentials, bucket: String, keys: u64) -> Outcome<()> {
+async fn fill(
+    credentials: Credentials,
+    bucket: String,
+    keys: u64,
+    folder: Option<u64>,
+) -> Outcome<()> {
     let connection = connect(credentials, Duration::from_secs(120)).await?;
     let store = Store::open(connection.cluster().pool("s3").await?).await?;
     let bucket = store.bucket(&bucket).await?;
@@ -38,9 +50,9 @@ async fn fill(credentials: Credentials, bucket: String, keys: u64) -> Outcome<()
             for key in keys * writer / WRITERS..keys * (writer + 1) / WRITERS {
                 let (etag, owner) = (EMPTY_MD5.into(), bucket.record.owner.clone());
                 let object = Object { etag, owner, ..Object::default() };
-                bucket
-                    .put(Put { key: format!("{key:09}").into(), object, ..Put::default() })
-                    .await?;
+                let folder = folder.map(|keys| format!("{:02}/", key / keys)).unwrap_or_default();
+                let key = format!("{folder}{key:09}").into();
+                bucket.put(Put { key, object, ..Put::default() }).await?;
             }
             Outcome::Ok(())
         });

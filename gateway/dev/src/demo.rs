@@ -33,6 +33,7 @@ pub struct Demo {
     nbd_uri: Option<String>,
     mount: Option<PathBuf>,
     s3_endpoint: Option<String>,
+    s3_console: Option<String>,
     dashboard_link_file: Option<PathBuf>,
     /// The parts that could not start, with the reasons.
     skipped: BTreeMap<&'static str, String>,
@@ -48,6 +49,7 @@ pub fn start(layout: &Layout, context: &Context, s3_port: Option<u16>) -> anyhow
         nbd_uri: start_nbd(layout).map_err(|error| skip("image", error)).ok(),
         mount: mount::start(layout, context).map_err(|error| skip("mount", error)).ok(),
         s3_endpoint: s3::start(layout, s3_port).map_err(|error| skip("s3", error)).ok(),
+        s3_console: S3.running(layout).and_then(|_| s3::console(layout)),
         dashboard_link_file: start_dashboard(layout).map_err(|error| skip("dashboard", error)).ok(),
         skipped,
     })
@@ -128,11 +130,15 @@ impl Demo {
             let link = read_link(file).filter(|_| std::io::stdout().is_terminal());
             link.unwrap_or_else(|| format!("open the link in {}", file.display()))
         });
+        let with_console = |endpoint: &String| match &self.s3_console {
+            Some(console) => format!("{endpoint}, and its console {console}"),
+            None => endpoint.clone(),
+        };
         let parts = [
             ("dashboard", dashboard),
             ("image", self.nbd_uri.clone()),
             ("mount", self.mount.as_ref().map(|dir| dir.display().to_string())),
-            ("s3", self.s3_endpoint.clone()),
+            ("s3", self.s3_endpoint.as_ref().map(with_console)),
         ];
         let mut text = String::new();
         for (part, place) in parts {

@@ -54,7 +54,8 @@ pub fn start(layout: &Layout, wanted_port: Option<u16>) -> anyhow::Result<String
     };
     let serve = |port: u16| {
         let endpoint = save(port)?;
-        S3.start(layout, S3.command(layout)?.args(["--listen", &format!("127.0.0.1:{port}")]))?;
+        let options = ["--listen", &format!("127.0.0.1:{port}"), "--console", "127.0.0.1:0"];
+        S3.start(layout, S3.command(layout)?.args(options))?;
         Ok(endpoint)
     };
     let preferred = wanted_port.or(saved_port).unwrap_or(DEFAULT_PORT);
@@ -78,6 +79,14 @@ pub fn start(layout: &Layout, wanted_port: Option<u16>) -> anyhow::Result<String
         }
     }
     serve(report(free_port(0).context("no free port on loopback")?))
+}
+
+/// The URL of the console, whose port the gateway has chosen and logged.
+pub fn console(layout: &Layout) -> Option<String> {
+    let log = std::fs::read(S3.log(layout)).ok()?;
+    let log = String::from_utf8_lossy(&log);
+    let (_, line) = log.rsplit_once("serving buckets")?.1.split_once("serving the console")?;
+    line.split_whitespace().find(|word| word.starts_with(URL_PREFIX)).map(String::from)
 }
 
 fn free_port(port: u16) -> std::io::Result<u16> {

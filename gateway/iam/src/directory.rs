@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 /// tenant.
 const DEFAULT_ACCOUNT: &str = "default";
 
+/// It ends the text of a stored policy, before what the gateway adds. JSON cannot contain it.
+pub const PIN: char = '\0';
+
 pub type Tags = BTreeMap<String, String>;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -27,8 +30,6 @@ pub struct Entity {
     pub id: String,
     pub name: String,
     pub path: String,
-    /// What a `Deny` may still name it by after a rename.
-    pub former_arns: std::collections::BTreeSet<String>,
     pub created_ms: u64,
     pub description: String,
     pub tags: Tags,
@@ -61,6 +62,7 @@ pub struct Key {
 #[derive(Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Provider {
+    pub url: String,
     pub created_ms: u64,
     pub client_ids: Vec<String>,
     pub thumbprints: Vec<String>,

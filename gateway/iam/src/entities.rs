@@ -3,7 +3,7 @@
 use crate::call::{done, tag_list};
 use crate::directory::built_in;
 use crate::policies::{document, encoded, set_link};
-use crate::{Call, Entity, Error, Kind, Parameters, Result, Tags, date};
+use crate::{Call, Entity, Error, Kind, PIN, Parameters, Result, Tags, date};
 use serde_json::{Value, json};
 
 /// An account has at most this many of each kind.
@@ -43,7 +43,8 @@ fn describe(call: &Call<'_>, entity: &Entity) -> Value {
         "Tags": Some(tag_list(&entity.tags)).filter(|tags| !tags.is_empty()),
     });
     if entity.kind == Kind::Role {
-        all["AssumeRolePolicyDocument"] = encoded(&entity.trust).into();
+        all["AssumeRolePolicyDocument"] =
+            encoded(entity.trust.split(PIN).next().unwrap_or_default()).into();
         all["MaxSessionDuration"] = entity.session_seconds.into();
     } else if let Some((updated_ms, _)) = entity.versions.values().last() {
         all["DefaultVersionId"] = format!("v{}", entity.default_version).into();
@@ -150,7 +151,6 @@ pub fn list(call: &mut Call<'_>, kind: Kind) -> Result<Value> {
 
 pub fn rename(call: &mut Call<'_>, kind: Kind) -> Result<Value> {
     let (mut entity, field) = (call.find(kind)?.clone(), format!("New{kind:?}Name"));
-    entity.former_arns.insert(entity.arn(call.account));
     if call.parameters.get(&field).is_some() {
         entity.name = call.parameters.name(&field, name_bytes_max(kind))?.into();
     }

@@ -13,5 +13,8 @@ mod providers;
 mod query;
 
 pub use call::{Call, Error, Host, Result, action_names};
-pub use directory::{Directory, Entity, Key, Kind, Provider, Tags, account_in, arn, issuer_name};
+pub use directory::{
+    Directory, Entity, Key, Kind, PIN, Provider, Tags, account_in, arn, issuer_name,
+};
+pub use policies::encoded;
 pub use query::{Parameters, date, escape, response};

@@ -22,7 +22,7 @@ pub(crate) fn document(call: &Call<'_>, parameter: &str, is_trust: bool) -> Resu
 }
 
 /// IAM returns documents percent-encoded.
-pub(crate) fn encoded(text: &str) -> String {
+pub fn encoded(text: &str) -> String {
     percent_encoding::utf8_percent_encode(text, percent_encoding::NON_ALPHANUMERIC).to_string()
 }
 

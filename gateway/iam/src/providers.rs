@@ -29,16 +29,21 @@ pub fn find<'a>(call: &'a mut Call<'_>) -> Result<&'a mut Provider> {
 }
 
 pub fn create(call: &mut Call<'_>, _: Kind) -> Result<Value> {
-    let url = call.parameters.required("Url")?;
+    let url = check_text("Url", call.parameters.required("Url")?, 255)?;
     let (name, resource) = (issuer_name(url), format!("oidc-provider/{}", issuer_name(url)));
     call.authorize(&resource)?;
     if !call.host.has_issuer(name) {
-        let message = format!("an administrator must first run `nacre s3 issuer add {url:.255}`");
+        let message = format!("an administrator must first run `nacre s3 issuer add {url}`");
         return Err(Error { code: "InvalidInput", status: 400, message });
     }
     let (client_ids, thumbprints) = (texts(call, "ClientIDList")?, texts(call, "ThumbprintList")?);
-    let mut new =
-        Provider { created_ms: call.now_ms, client_ids, thumbprints, ..Provider::default() };
+    let mut new = Provider {
+        url: url.into(),
+        created_ms: call.now_ms,
+        client_ids,
+        thumbprints,
+        ..Provider::default()
+    };
     call.parameters.add_tags(&mut new.tags)?;
     match call.directory.providers.insert(name.into(), new) {
         Some(_) => Err(Error::exists("provider", name)),
@@ -47,9 +52,9 @@ pub fn create(call: &mut Call<'_>, _: Kind) -> Result<Value> {
 }
 
 pub fn get(call: &mut Call<'_>, _: Kind) -> Result<Value> {
-    let (name, provider) = (name(call)?, find(call)?);
+    let provider = find(call)?;
     Ok(json!({
-        "Url": name,
+        "Url": provider.url.trim_start_matches("https://"),
         "ClientIDList": provider.client_ids,
         "ThumbprintList": provider.thumbprints,
         "CreateDate": date(provider.created_ms),

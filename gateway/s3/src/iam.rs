@@ -6,7 +6,7 @@ use crate::error::{internal, of_iam, to_s3};
 use crate::gateway::Inner;
 use crate::policy::Policy;
 use crate::teams::{self, DOCUMENT_BYTES_MAX, Integrations, KEY_MARK, Stored};
-use nacre_bucket::{Error, Store};
+use nacre_bucket::Error;
 use nacre_iam::{Call, Directory, Host, Key, Kind, Parameters, Tags};
 use s3s::{S3Result, s3_error};
 use serde_json::Value;
@@ -59,40 +59,6 @@ impl Host for Caller<'_> {
     }
 }
 
-/// Says which of a policy's principals does not exist.
-pub async fn missing_principal(
-    store: &Store,
-    policy: &Policy,
-) -> nacre_bucket::Result<Option<String>> {
-    let missing =
-        |what: String| Ok(Some(format!("Invalid principal in policy: there is no {what}")));
-    for account in policy.accounts() {
-        if account.len() > 128 || !store.has_user(account).await? {
-            return missing(format!("account '{account}'"));
-        }
-    }
-    let mut read = ("", Directory::default());
-    for arn in policy.arns() {
-        let (account, resource) = nacre_iam::account_in(arn).unwrap_or_default();
-        if read.0 != account {
-            read = (account, Stored::read(store.directory(account)).await?.directory()?);
-        }
-        let exists = match resource.split_once('/').unwrap_or_default() {
-            ("oidc-provider", name) => read.1.providers.contains_key(name),
-            ("assumed-role", name) => {
-                read.1.all(Kind::Role).any(|role| name.starts_with(&format!("{}/", role.name)))
-            }
-            _ => [Kind::User, Kind::Role]
-                .iter()
-                .any(|kind| read.1.by_arn(account, *kind, arn).is_some()),
-        };
-        if !exists {
-            return missing(arn.into());
-        }
-    }
-    Ok(None)
-}
-
 impl Inner {
     pub async fn iam(
         &self,
@@ -139,10 +105,15 @@ impl Inner {
                 Call { account, caller, directory, parameters, host: &host, now_ms, new_id }
                     .run()
                     .map_err(of_iam)?;
-            if let Some(trust) = host.trust.take()
-                && let Some(why) = missing_principal(store, &trust).await.map_err(to_s3)?
-            {
-                return Err(of_iam(nacre_iam::Error::malformed(why)));
+            let name = parameters.clone().get("RoleName").map(String::from);
+            let role = name.and_then(|name| directory.named(Kind::Role, &name)).cloned();
+            if let Some((trust, mut role)) = host.trust.take().zip(role.clone()) {
+                let pins = trust.pins(store).await.map_err(to_s3)?;
+                role.trust += &pins.map_err(|why| of_iam(nacre_iam::Error::malformed(why)))?;
+                directory.entities.insert(role.id.clone(), role);
+            } else if let Some(role) = role.filter(|_| action == "GetRole") {
+                let shown = self.shown_policy(&role.trust).await?;
+                result["Role"]["AssumeRolePolicyDocument"] = nacre_iam::encoded(&shown).into();
             }
             if *directory != before
                 && !self.store_directory(account, &stored, [&before, directory]).await?

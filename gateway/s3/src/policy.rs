@@ -1,5 +1,5 @@
-//! Policies of buckets, identities and roles: who may do what, in JSON, as AWS has them. What is not understood here is
-//! refused when a policy is stored, not passed over when it is used.
+//! Policies of buckets, identities and roles: who may do what, in JSON, as AWS has them. What is
+//! not understood here is refused when a policy is stored, not passed over when it is used.
 //!
 //! A statement counts where its principal, action, resource and conditions all match. One that
 //! denies wins over all that allow; where none counts, ownership and ACLs decide.
@@ -8,6 +8,7 @@ mod check;
 mod condition;
 mod kms;
 mod pattern;
+pub mod pins;
 mod principal;
 mod unique;
 
@@ -34,6 +35,10 @@ pub trait Facts {
     /// The ARN of the user or role that asks, and then that of its session or its OpenID provider.
     fn arns(&self) -> &[String] {
         &[]
+    }
+    /// The ID of that user or role.
+    fn id(&self) -> Option<&str> {
+        None
     }
     /// As in `s3:GetObject`.
     fn action(&self) -> &str;
@@ -128,6 +133,7 @@ type Parsed<T> = Result<T, String>;
 
 impl Policy {
     /// Reads a policy, or says what is wrong with it.
+    #[cfg(test)]
     pub fn parse(text: &str) -> Parsed<Policy> {
         Policy::read(text, Kind::Bucket)
     }
@@ -145,7 +151,8 @@ impl Policy {
                 *cache = Cache::default();
             }
             cache.0 += text.len();
-            cache.1.entry(text.into()).or_insert(Policy::read(text, kind).ok().map(Rc::new)).clone()
+            let policy = Policy::read(pins::split(text).0, kind).map(|it| Rc::new(it.pin(text)));
+            cache.1.entry(text.into()).or_insert(policy.ok()).clone()
         })
     }
 

@@ -73,14 +73,20 @@ fn check(site: &WebsiteConfiguration) -> S3Result<()> {
     Ok(())
 }
 
+/// A configuration as it is stored, if S3 allows it.
+pub fn document(site: &WebsiteConfiguration) -> S3Result<String> {
+    check(site)?;
+    let document = crate::settings::write(site)?;
+    require(document.len() <= DOCUMENT_BYTES_MAX, "the website configuration exceeds 64 KiB")?;
+    Ok(document)
+}
+
 pub async fn put_bucket_website(
     gateway: &Inner,
     asker: &Asker,
     input: PutBucketWebsiteInput,
 ) -> S3Result<PutBucketWebsiteOutput> {
-    check(&input.website_configuration)?;
-    let document = crate::settings::write(&input.website_configuration)?;
-    require(document.len() <= DOCUMENT_BYTES_MAX, "the website configuration exceeds 64 KiB")?;
+    let document = document(&input.website_configuration)?;
     crate::teams::require_level(&gateway.store).await.map_err(crate::error::to_s3)?;
     set(gateway, asker, WEBSITE, Some(document)).await.map(|()| Default::default())
 }

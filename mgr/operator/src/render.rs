@@ -16,7 +16,7 @@ mod secrets;
 pub use budgets::{mds_budget, mon_budget, osd_budget, s3_budget};
 pub use context::*;
 pub use daemons::{MON_PORT, agent, mds, mon, mon_service, osd};
-pub use frontends::{dashboard, dashboard_service, s3, s3_service, toolbox};
+pub use frontends::{add_endpoints, dashboard, dashboard_service, s3, s3_service, toolbox};
 pub use monitoring::{metrics_service, prometheus_rule, service_monitor};
 pub use pod::{RUN_DIR, SECRET_DIR};
 pub use secrets::*;

@@ -37,6 +37,9 @@ pub struct S3Args {
     /// Serve HTTPS with tls.crt and tls.key from this directory, or with both from its file `cert`.
     #[arg(long, value_name = "DIR")]
     tls_dir: Option<PathBuf>,
+    /// Serve the console on this port.
+    #[arg(long, value_name = "PORT")]
+    console_port: Option<u16>,
     #[command(flatten)]
     address: Address,
     #[command(flatten)]
@@ -56,6 +59,10 @@ impl S3Args {
             .args(&self.options)
             .env("NACRE_CLUSTER", self.volumes.follow_credentials(run_dir)?)
             .env("NACRE_CRASH_DIR", run_dir);
+        if let Some(port) = self.console_port {
+            let address = std::net::SocketAddr::new(self.address.with_loopback().ip(), port);
+            command.arg(format!("--console={address}"));
+        }
         if let Some(dir) = &self.tls_dir {
             let is_combined = dir.join("cert").exists() && !dir.join("tls.crt").exists();
             let [chain, key] = if is_combined { ["cert"; 2] } else { ["tls.crt", "tls.key"] };

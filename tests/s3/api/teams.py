@@ -1,5 +1,6 @@
 """IAM's users, groups and roles, web identities, and a bucket's change of owner."""
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from botocore.exceptions import ClientError
 
@@ -110,6 +111,21 @@ class Teams(Served):
         self.assertIsNone(self.reader(self.member(name), name)())
         self.assertEqual(self.reader(other, name)(), DENIED)
 
+    def test_a_grant_follows_its_user_and_does_not_pass_to_a_namesake(self):
+        read, arn = self.reader(self.member("bob")), f"arn:aws:iam::{self.user}:user/bob"
+        self.share(allow("s3:GetObject", f"{self.arn}/*", Principal={"AWS": arn}))
+        role = self.role(trust({"AWS": arn}))
+        self.iam.update_user(UserName="bob", NewUserName="rob")
+        namesake = self.member("bob")
+        self.assertEqual([read(), self.reader(namesake)()], [None, DENIED])
+        self.assertEqual(refusal(self.gateway.client(namesake, "sts").assume_role, **role), DENIED)
+        self.assertIn("user/rob", self.ask("get_bucket_policy")["Policy"])
+        key, = self.iam.list_access_keys(UserName="rob")["AccessKeyMetadata"]
+        self.iam.delete_access_key(UserName="rob", AccessKeyId=key["AccessKeyId"])
+        self.iam.delete_user(UserName="rob")
+        self.assertIn('"AIDA', self.ask("get_bucket_policy")["Policy"])
+        self.assertIn("'AIDA", str(self.iam.get_role(RoleName="r")["Role"]["AssumeRolePolicyDocument"]))
+
     def test_keys_have_labels_expiry_and_a_last_use(self):
         key = nacre("s3", "key", "create", self.user, "--label", "<ci>", "--expires", "1h")
         read, named = self.reader(key), dict(AccessKeyId=key["access_key"])
@@ -203,3 +219,7 @@ class Teams(Served):
         self.refused("QuotaExceeded", "put_object", Key="third")
         nacre("s3", "user", "set", heir["user"], "--max-buckets", "1")
         self.assertEqual(refusal(self.s3.create_bucket, Bucket=unique("more")), "TooManyBuckets")
+        nacre("s3", "user", "set", heir["user"], "--max-buckets", "2")
+        with ThreadPoolExecutor(8) as threads:
+            list(threads.map(lambda n: refusal(self.s3.create_bucket, Bucket=unique("more")), range(8)))
+        self.assertLessEqual(len(self.s3.list_buckets()["Buckets"]), 2)

@@ -7,15 +7,23 @@ use anyhow::ensure;
 use nacre_tests::cluster::Cluster;
 use nacre_tests::tool;
 use nacre_types::Rng;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Instant;
 
 pub const FEW: u64 = 10_000;
+const FILL: &str = "bucket_fill";
 const PAGE: u64 = 1000;
 const LISTS: usize = 2000;
 
+/// The one beside `$NACRE_BIN`, or else a new build.
+pub fn fill_program() -> anyhow::Result<PathBuf> {
+    let given = std::env::var_os("NACRE_BIN").map(|it| PathBuf::from(it).with_file_name(FILL));
+    given.filter(|path| path.exists()).map_or_else(|| build("nacre-benches", FILL), Ok)
+}
+
 pub fn run(args: &Args) -> anyhow::Result<()> {
-    let fill = build("nacre-benches", "bucket_fill")?;
+    let fill = fill_program()?;
     let cluster = Cluster::up(&["--osds", "3", "--size", "16G"])?;
     let (_gateway, endpoint) = serve(&cluster)?;
     let mut buckets = [("few", FEW, Vec::new()), ("many", args.keys, Vec::new())];

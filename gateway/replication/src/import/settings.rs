@@ -9,7 +9,7 @@ use nacre_s3::archive::{self, SETTINGS};
 use nacre_s3_client::{Element, Request};
 
 /// Nacre lacks these, or they name things at the source.
-const LEFT_BEHIND: [&str; 4] = ["logging", "notification", "replication", "website"];
+const LEFT_BEHIND: [&str; 3] = ["logging", "notification", "replication"];
 const ENABLED: &str = ">Enabled</Status>";
 
 fn group_grant(grant: &Element) -> Option<Grant> {

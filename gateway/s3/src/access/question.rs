@@ -205,6 +205,10 @@ impl Facts for Question<'_> {
         }
     }
 
+    fn id(&self) -> Option<&str> {
+        self.asker.identity.member.as_ref().map(|member| &*member.id)
+    }
+
     fn resource_alias(&self) -> Option<&str> {
         self.alias.as_deref()
     }
@@ -231,8 +235,7 @@ impl Facts for Question<'_> {
                     format!("arn:aws:iam::{user}:root"),
                     format!("arn:aws:iam::{user}:user/{user}"),
                 ];
-                let own =
-                    self.asker.identity.member.iter().flat_map(|member| member.aliases.clone());
+                let own = self.asker.identity.member.iter().map(|member| member.long_arn.clone());
                 own.chain(of_account.into_iter().filter(|_| self.member().is_none())).collect()
             }
             ("s3:x-amz-copy-source", _) => self.copy_source(false).into_iter().collect(),

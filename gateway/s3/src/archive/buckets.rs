@@ -3,6 +3,7 @@
 use super::{Archive, Result, refuse};
 use crate::encryption::FORMER_IDS;
 use crate::events::{self, NOTIFICATION};
+use crate::policy::{Policy, pins};
 use crate::replication::BACKFILL;
 use crate::requests::settings::INLINE_BYTES_MAX;
 use crate::settings::{self, ENCRYPTION, POLICY};
@@ -164,7 +165,8 @@ fn adapt(saved: &mut BucketRecord, old: &str, new: &str) -> Vec<String> {
     let mut notes = Vec::new();
     if let Some(policy) = saved.setting(POLICY).filter(|_| old != new) {
         let mut policy = rename(policy, old, new);
-        if let Err(why) = crate::policy::Policy::parse_new(&policy, new) {
+        let checked = Policy::parse_new(pins::split(&policy).0, new);
+        if let Err(why) = checked {
             notes.push(format!(
                 "bucket '{new}' denies all access until it gets a new policy: {why}"
             ));

@@ -9,6 +9,8 @@ use crate::encryption::{Envelope, KEY_ID, SSE, key_name};
 use crate::requests::settings::{check_ownership, check_policy, cors_document, tags_document};
 use crate::settings::{CORS, ENCRYPTION, OBJECT_LOCK, OWNERSHIP, POLICY, PUBLIC_ACCESS, TAGS};
 use crate::settings::{is_owner_enforced, parse, public_access, write};
+use crate::teams;
+use crate::website::WEBSITE;
 use bytes::Bytes;
 use futures_util::Stream;
 use http::HeaderMap;
@@ -19,7 +21,7 @@ use s3s::dto::{
 };
 
 /// The query parameter and the name of each setting. Those that restrict others come first.
-pub const SETTINGS: [(&str, &str); 8] = [
+pub const SETTINGS: [(&str, &str); 9] = [
     ("publicAccessBlock", PUBLIC_ACCESS),
     ("ownershipControls", OWNERSHIP),
     ("policy", POLICY),
@@ -28,6 +30,7 @@ pub const SETTINGS: [(&str, &str); 8] = [
     ("cors", CORS),
     ("tagging", TAGS),
     ("lifecycle", LIFECYCLE),
+    ("website", WEBSITE),
 ];
 
 /// A version in another store.
@@ -61,6 +64,7 @@ fn checked(name: &str, document: &str) -> Result<String> {
     match name {
         CORS => return Ok(cors_document(&parse(&text)?)?),
         TAGS => return Ok(tags_document(&parse(&text)?)?),
+        WEBSITE => return Ok(crate::website::document(&parse(&text)?)?),
         PUBLIC_ACCESS => return Ok(write(&parse::<PublicAccessBlockConfiguration>(&text)?)?),
         OBJECT_LOCK => crate::lock::check(&parse(&text)?)?,
         LIFECYCLE => drop(crate::lifecycle::rules(&parse(&text)?)?),
@@ -152,9 +156,12 @@ impl Archive {
             Some(document) if weakens(&bucket.record, name, document)? => {
                 return refuse("the bucket keeps its own, which may be stricter");
             }
+            Some(_) if name == WEBSITE && teams::require_level(&self.store).await.is_err() => {
+                return refuse("websites need level 3, and `nacre s3 reseal`");
+            }
             Some(policy) if name == POLICY => {
                 let policy = super::buckets::rename(policy, source, &bucket.name);
-                check_policy(&bucket.reread().await?, &policy).await?;
+                let policy = check_policy(&bucket.reread().await?, &policy).await?;
                 Some(self.prepare(bucket, name, &policy).await?)
             }
             Some(document) => Some(self.prepare(bucket, name, &checked(name, document)?).await?),

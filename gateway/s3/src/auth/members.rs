@@ -33,8 +33,8 @@ pub struct Member {
     pub id: String,
     /// Its own ARN, and for a role also the session's.
     pub arns: Vec<String>,
-    /// Earlier and other spellings, which only take access away.
-    pub aliases: Vec<String>,
+    /// Its own ARN with the account, where that has none. It only takes access away.
+    pub long_arn: String,
     pub policies: Rc<[(String, Option<Rc<Policy>>)]>,
     /// By their condition keys in lower case.
     pub facts: BTreeMap<String, Vec<String>>,
@@ -75,12 +75,7 @@ impl Loaded {
         let member = Member {
             id: id.into(),
             arns: vec![entity.arn(account)],
-            aliases: entity
-                .former_arns
-                .iter()
-                .cloned()
-                .chain([entity.arn(account).replacen(":::", &format!("::{account}:"), 1)])
-                .collect(),
+            long_arn: entity.arn(account).replacen(":::", &format!("::{account}:"), 1),
             policies: self.directory.policies(entity).into_iter().map(parse).collect(),
             facts: entity.tags.iter().map(tag).chain(own).collect(),
         };

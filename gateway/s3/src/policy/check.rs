@@ -182,7 +182,7 @@ impl Statement {
     fn arns(&self) -> impl Iterator<Item = &str> {
         self.principals
             .iter()
-            .filter_map(|it| if let Principal::Arn(arn) = it { Some(&**arn) } else { None })
+            .filter_map(|it| if let Principal::Arn(arn, _) = it { Some(&**arn) } else { None })
     }
 }
 

@@ -8,8 +8,8 @@ pub enum Principal {
     Everybody,
     /// An account, with all its users and roles.
     Account(String),
-    /// A user, role, session or OpenID provider.
-    Arn(String),
+    /// A user, role, session or OpenID provider. A stored policy also has the user's or role's ID.
+    Arn(String, Option<String>),
 }
 
 /// How closely a statement names the sender.
@@ -54,7 +54,7 @@ fn member(name: &str, kinds: &[&str]) -> Option<Principal> {
     let (account, resource) = nacre_iam::account_in(name).filter(|_| !name.contains(['*', '?']))?;
     kinds
         .contains(&resource.split_once('/')?.0)
-        .then(|| Principal::Arn(nacre_iam::arn(account, resource)))
+        .then(|| Principal::Arn(nacre_iam::arn(account, resource), None))
 }
 
 fn provider(name: &str) -> Parsed<Principal> {
@@ -85,16 +85,18 @@ impl Principal {
         match self {
             Principal::Everybody => Some(Reach::Member),
             Principal::Account(name) => (facts.user() == Some(name)).then_some(Reach::Account),
-            Principal::Arn(arn)
-                if !allows
-                    && !facts.arns().is_empty()
-                    && facts.aliases("aws:PrincipalArn").contains(arn) =>
-            {
-                Some(Reach::Member)
-            }
-            Principal::Arn(arn) => {
-                let mut all = facts.arns().iter().zip([Reach::Member, Reach::Session]);
-                all.find_map(|(own, reach)| (own == arn).then_some(reach))
+            Principal::Arn(arn, id) => {
+                let is_same = id.as_deref().map(|id| facts.id() == Some(id));
+                match facts.arns().iter().position(|own| own == arn) {
+                    // A denial also applies to a later user of the name.
+                    Some(at) if is_same != Some(false) || !allows => {
+                        Some([Reach::Member, Reach::Session][at])
+                    }
+                    None if is_same == Some(true) && arn.starts_with("arn:aws:iam:") => {
+                        Some(Reach::Member)
+                    }
+                    _ => None,
+                }
             }
         }
     }

@@ -55,6 +55,19 @@ async fn has_settings(
             || gateway.setting::<Tagging>(&bucket, TAGS).await?.is_some_and(has_tags)))
 }
 
+/// Refuses more buckets than the account may have. A `new` name that it does not have yet counts.
+async fn check_count(gateway: &Inner, account: &str, new: &str) -> S3Result<()> {
+    let Some(most) = gateway.directory(account).await?.directory.buckets_max else { return Ok(()) };
+    let (own, _) = gateway.store.buckets(Some(account), "", "", usize::MAX).await.map_err(to_s3)?;
+    match own.len() + usize::from(!new.is_empty()) <= most || own.iter().any(|it| it.name == new) {
+        true => Ok(()),
+        false => Err(s3_error!(
+            TooManyBuckets,
+            "the account may have {most} buckets: delete one, or ask for more"
+        )),
+    }
+}
+
 /// Answers `CreateBucket`, for signed requests only. Its owner may ask again, with the same
 /// settings, and is answered as before.
 pub async fn create_bucket(
@@ -66,16 +79,7 @@ pub async fn create_bucket(
     let tagging = Tagging { tag_set: initial_tags(&asker.document)? };
     let tags = super::settings::tag_fields(&tagging);
     asker.check_key(&input.bucket, Deed { tags: Some(&tags), ..asker.deed() })?;
-    if let Some(most) = gateway.directory(user).await?.directory.buckets_max {
-        let (own, _) =
-            gateway.store.buckets(Some(user), "", "", usize::MAX).await.map_err(to_s3)?;
-        if own.len() >= most && own.iter().all(|bucket| bucket.name != input.bucket) {
-            return Err(s3_error!(
-                TooManyBuckets,
-                "the account may have {most} buckets: delete one, or ask for more"
-            ));
-        }
-    }
+    check_count(gateway, user, &input.bucket).await?;
     let acl = gateway.asked_acl(&asker.headers, user, user).await?;
     let mut first = BucketRecord { owner: user.into(), acl, ..BucketRecord::default() };
     if let Some(object_ownership) = input.object_ownership {
@@ -133,8 +137,18 @@ pub async fn create_bucket(
                 ));
             }
         }
-        Ok(bucket) if large_tags.is_some() => keep(gateway, &bucket, TAGS, large_tags).await?,
-        result => drop(result.map_err(to_s3)?),
+        result => {
+            let bucket = result.map_err(to_s3)?;
+            // Parallel requests have passed the first check together.
+            if let Err(error) = check_count(gateway, user, "").await
+                && *error.code() == s3s::S3ErrorCode::TooManyBuckets
+            {
+                return bucket.remove_with_uploads().await.map_err(to_s3).and(Err(error));
+            }
+            if large_tags.is_some() {
+                keep(gateway, &bucket, TAGS, large_tags).await?;
+            }
+        }
     }
     let location = Some(format!("/{}", input.bucket));
     Ok(CreateBucketOutput { location })

@@ -4,7 +4,7 @@ use crate::access::{Asker, Deed};
 use crate::describe::check_tags;
 use crate::error::{custom, to_s3};
 use crate::gateway::Inner;
-use crate::policy::Policy;
+use crate::policy::{Kind, Policy};
 use crate::settings::{self, CORS, OWNERSHIP, POLICY, PUBLIC_ACCESS, TAGS};
 use nacre_bucket::{Acl, Bucket, BucketRecord};
 use s3s::dto::*;
@@ -95,23 +95,20 @@ pub async fn put_bucket_policy(
             "a bucket's owner cannot give up access to its policy"
         ));
     }
-    check_policy(&bucket, &input.policy).await?;
-    keep(gateway, &bucket, POLICY, Some(input.policy)).await?;
+    let stored = check_policy(&bucket, &input.policy).await?;
+    keep(gateway, &bucket, POLICY, Some(stored)).await?;
     Ok(PutBucketPolicyOutput::default())
 }
 
-/// Refuses a policy that this bucket cannot have.
-pub async fn check_policy(bucket: &Bucket, text: &str) -> S3Result<()> {
+/// A policy as it is stored, if this bucket can have it.
+pub async fn check_policy(bucket: &Bucket, text: &str) -> S3Result<String> {
     if text.len() > POLICY_BYTES_MAX {
         return Err(s3_error!(MalformedPolicy, "the policy exceeds 64 KiB"));
     }
     let policy = Policy::parse_new(text, &bucket.name);
     let policy = policy.map_err(|why| s3_error!(MalformedPolicy, "{why}"))?;
-    if let Some(why) =
-        crate::iam::missing_principal(bucket.store(), &policy).await.map_err(to_s3)?
-    {
-        return Err(s3_error!(MalformedPolicy, "{why}"));
-    }
+    let pins = policy.pins(bucket.store()).await.map_err(to_s3)?;
+    let pins = pins.map_err(|why| s3_error!(MalformedPolicy, "{why}"))?;
     if policy.is_later(text) {
         crate::teams::require_level(bucket.store()).await.map_err(to_s3)?;
     }
@@ -122,7 +119,7 @@ pub async fn check_policy(bucket: &Bucket, text: &str) -> S3Result<()> {
             "the bucket's public access block forbids public policies"
         ));
     }
-    Ok(())
+    Ok(format!("{text}{pins}"))
 }
 
 /// Answers `GetBucketPolicy` with the text as it was sent, or `NoSuchBucketPolicy`.
@@ -133,7 +130,7 @@ pub async fn get_bucket_policy(
 ) -> S3Result<GetBucketPolicyOutput> {
     let bucket = gateway.bucket(asker).await?;
     let policy = bucket.record.setting(POLICY).ok_or(S3ErrorCode::NoSuchBucketPolicy)?;
-    Ok(GetBucketPolicyOutput { policy: Some(policy.into()) })
+    Ok(GetBucketPolicyOutput { policy: Some(gateway.shown_policy(policy).await?) })
 }
 
 /// Answers `DeleteBucketPolicy`. The owner may do so whatever the policy says.
@@ -155,8 +152,8 @@ pub async fn get_bucket_policy_status(
 ) -> S3Result<GetBucketPolicyStatusOutput> {
     let bucket = gateway.bucket(asker).await?;
     let record = &bucket.record;
-    let policy = record.setting(POLICY).map(Policy::parse);
-    let by_policy = policy.is_some_and(|policy| policy.is_ok_and(|policy| policy.is_public()));
+    let policy = record.setting(POLICY).and_then(|text| Policy::cached(text, Kind::Bucket));
+    let by_policy = policy.is_some_and(|policy| policy.is_public());
     let by_acl = record.acl.as_ref().is_some_and(Acl::is_public);
     let policy_status = Some(PolicyStatus { is_public: Some(by_policy || by_acl) });
     Ok(GetBucketPolicyStatusOutput { policy_status })

@@ -2,12 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::pod::Pod;
+use super::pod::{Pod, push};
 use super::{Context, KEYRING_KEY, PASSWORD_KEY, RUN_DIR, csi};
-use crate::resources::GatewaySpec;
+use crate::resources::{Endpoints, GatewaySpec};
 
 /// The gateway's port in its pod. The Service has the port of the spec.
 const S3_PORT: u16 = 8080;
+const CONSOLE_PORT: u16 = 8081;
 /// How long a gateway that is being deleted serves on, until nodes no longer send it connections.
 const S3_DRAIN_SECONDS: u32 = 5;
 const TLS_DIR: &str = "/etc/nacre/tls";
@@ -67,6 +68,23 @@ pub fn s3_service(context: &Context<'_>, store: &str, gateway: &GatewaySpec) -> 
     let mut service = context.object("v1", "Service", &context.s3_name(store), "s3", spec);
     service["metadata"]["labels"] = labels;
     service
+}
+
+/// Adds the console and the websites to the results of [`s3`] and [`s3_service`].
+pub fn add_endpoints(deployment: &mut Value, service: &mut Value, endpoints: &Endpoints) {
+    let container = &mut deployment["spec"]["template"]["spec"]["containers"][0];
+    let Some(args) = container["args"].as_array_mut() else { return };
+    args.extend(endpoints.website_domains.iter().map(|it| format!("--website-domain={it}").into()));
+    if let Some(console) = &endpoints.console {
+        // It is an option of `pod s3`, and the others are for the gateway.
+        args.insert(2, format!("--console-port={CONSOLE_PORT}").into());
+        args.push(format!("--public-url={}", console.public_url).into());
+        push(&mut container["ports"], json!({"containerPort": CONSOLE_PORT, "protocol": "TCP"}));
+        let port = json!({
+            "name": "console", "port": console.port, "targetPort": CONSOLE_PORT, "protocol": "TCP",
+        });
+        push(&mut service["spec"]["ports"], port);
+    }
 }
 
 fn dashboard_port(context: &Context<'_>) -> (&'static str, u16) {

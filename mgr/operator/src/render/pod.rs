@@ -31,7 +31,7 @@ pub(super) struct Pod<'a> {
     pub spec: Value,
 }
 
-fn push(list: &mut Value, item: Value) {
+pub(super) fn push(list: &mut Value, item: Value) {
     match list {
         Value::Array(items) => items.push(item),
         _ => *list = Value::Array(vec![item]),

@@ -122,6 +122,12 @@ fn object_schema(api: Api, kind: Kind) -> Value {
     if kind == Kind::Cluster {
         super::encryption::describe(&mut spec);
     }
+    if kind == Kind::ObjectStore {
+        let own = derived::<super::Endpoints>();
+        for (name, field) in own["properties"].as_object().into_iter().flatten() {
+            spec["properties"]["gateway"]["properties"][name] = field.clone();
+        }
+    }
     if kind == Kind::BlockPool {
         spec["properties"]["mirroring"] = derived::<MirroringSpec>();
         let text = |description| json!({"type": "string", "description": description});

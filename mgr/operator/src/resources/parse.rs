@@ -4,7 +4,7 @@ use nacre_maps::ErasureProfile;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{Api, Kind, Mirroring, copies, erasure, rook};
+use super::{Api, Endpoints, Kind, Mirroring, copies, endpoints, erasure, rook};
 
 /// The spec of one kind of resource.
 pub trait Spec: DeserializeOwned {
@@ -57,10 +57,15 @@ pub fn parse_with_erasure<S: Spec>(
     spec: &Value,
 ) -> Result<(Parsed<S>, Option<ErasureProfile>), Invalid> {
     match parse_whole(api, spec)? {
-        Whole { parsed, erasure, mirroring: None, is_encrypted: None | Some(false) } => {
+        Whole { parsed, erasure, mirroring: None, is_encrypted: None | Some(false), endpoints }
+            if endpoints == Endpoints::default() =>
+        {
             Ok((parsed, erasure))
         }
-        _ => Err(Invalid::at("spec", "encryption or mirroring needs `parse_whole`")),
+        _ => Err(Invalid::at(
+            "spec",
+            "encryption, mirroring or a further endpoint needs `parse_whole`",
+        )),
     }
 }
 
@@ -73,6 +78,7 @@ pub struct Whole<S> {
     pub mirroring: Option<Mirroring>,
     /// Whether a cluster encrypts the disks of new OSDs, if its spec says.
     pub is_encrypted: Option<bool>,
+    pub endpoints: Endpoints,
 }
 
 /// The same as [`parse`], for every valid spec.
@@ -83,8 +89,10 @@ pub fn parse_whole<S: Spec>(api: Api, spec: &Value) -> Result<Whole<S>, Invalid>
     let mirroring = if is_pool { copies::take_mirroring(&mut all.spec)? } else { None };
     let is_cluster = S::KIND == Kind::Cluster;
     let is_encrypted = if is_cluster { super::encryption::take(&mut all.spec)? } else { None };
+    let is_store = S::KIND == Kind::ObjectStore;
+    let endpoints = if is_store { endpoints::take(&mut all.spec)? } else { Endpoints::default() };
     let parsed = Parsed { spec: typed(all.spec)?, ignored: all.ignored };
-    Ok(Whole { parsed, erasure, mirroring, is_encrypted })
+    Ok(Whole { parsed, erasure, mirroring, is_encrypted, endpoints })
 }
 
 /// The spec as `nacre.io` writes it, not yet validated.

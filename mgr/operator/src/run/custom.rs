@@ -11,7 +11,9 @@ use super::api::{Type, is_deleting, items, name, text};
 use super::last_spec;
 use super::objects::Objects;
 use crate::planner::{Desired, Resource};
-use crate::resources::{Api, ClusterSpec, Kind, Mirroring, ObjectStoreUserSpec, Spec, parse_whole};
+use crate::resources::{
+    Api, ClusterSpec, Endpoints, Kind, Mirroring, ObjectStoreUserSpec, Spec, parse_whole,
+};
 
 const FINALIZER: &str = "nacre.io/operator";
 
@@ -26,6 +28,7 @@ pub struct Custom {
     pub erasure: Option<ErasureProfile>,
     pub mirroring: Option<Mirroring>,
     pub is_encrypted: Option<bool>,
+    pub endpoints: Endpoints,
     /// Why the operator does not act on it.
     pub refusal: Option<String>,
     /// Whether an older resource takes its place.
@@ -59,6 +62,7 @@ impl Custom {
         let spec = parsed.map_err(|invalid| invalid.0).map(|whole| {
             (self.erasure, self.mirroring) = (whole.erasure, whole.mirroring);
             (self.ignored, self.is_encrypted) = (whole.parsed.ignored, whole.is_encrypted);
+            self.endpoints = whole.endpoints;
             whole.parsed.spec
         });
         self.refusal = spec.as_ref().err().cloned();
@@ -120,6 +124,7 @@ pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
                 refusal,
                 is_duplicate: false,
                 is_encrypted: None,
+                endpoints: Endpoints::default(),
             });
         }
     }

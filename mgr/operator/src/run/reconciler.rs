@@ -157,6 +157,11 @@ impl<'a> Reconciler<'a> {
             connected: None,
             is_stopping: false,
             is_encrypted: asks_encryption == Some(true),
+            endpoints: resources
+                .iter()
+                .filter(|one| one.kind == Kind::ObjectStore && !one.is_duplicate)
+                .map(|one| (one.name().into(), one.endpoints.clone()))
+                .collect(),
         };
         if let Err(error) = round.check_identity() {
             for cluster in resources.iter_mut().filter(|one| one.kind == Kind::Cluster) {

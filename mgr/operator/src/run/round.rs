@@ -1,5 +1,7 @@
 //! What the steps of one reconciliation share.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context as _, Result};
 use nacre_client::Cluster;
 use nacre_net::tls::Credentials;
@@ -12,6 +14,7 @@ use super::objects::Objects;
 use super::{Administration, secrets};
 use crate::planner::Desired;
 use crate::render::{COMPONENT_LABEL, Context, csi};
+use crate::resources::Endpoints;
 
 /// The component, and the end of the name, of the administrator's Secret. A storage cluster exists
 /// exactly as long as that Secret does.
@@ -33,6 +36,8 @@ pub struct Round<'a> {
     pub is_stopping: bool,
     /// Whether new OSDs are encrypted. An invalid spec selects no disks, so it creates none.
     pub is_encrypted: bool,
+    /// By the names of the object stores.
+    pub endpoints: BTreeMap<String, Endpoints>,
 }
 
 impl Round<'_> {

@@ -103,12 +103,12 @@ impl Round<'_> {
             }
             Workload::S3(store) => {
                 let gateway = &spec_of(&self.desired.stores, store)?.gateway;
-                let gateways = render::s3(context, image, store, &store_pool(store), gateway);
-                vec![
-                    gateways,
-                    render::s3_service(context, store, gateway),
-                    render::s3_budget(context, store),
-                ]
+                let mut gateways = render::s3(context, image, store, &store_pool(store), gateway);
+                let mut service = render::s3_service(context, store, gateway);
+                if let Some(endpoints) = self.endpoints.get(store) {
+                    render::add_endpoints(&mut gateways, &mut service, endpoints);
+                }
+                vec![gateways, service, render::s3_budget(context, store)]
             }
             Workload::Dashboard => {
                 vec![render::dashboard(context, image), render::dashboard_service(context)]

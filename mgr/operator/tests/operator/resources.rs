@@ -17,7 +17,7 @@ pub fn check(api: Api, kind: Kind, spec: &Value) -> Result<Vec<String>, Invalid>
         Kind::Cluster => parse_with_erasure::<ClusterSpec>(api, spec)?.0.ignored,
         Kind::BlockPool => parse_whole::<BlockPoolSpec>(api, spec)?.parsed.ignored,
         Kind::Filesystem => parse_with_erasure::<FilesystemSpec>(api, spec)?.0.ignored,
-        Kind::ObjectStore => parse_with_erasure::<ObjectStoreSpec>(api, spec)?.0.ignored,
+        Kind::ObjectStore => parse_whole::<ObjectStoreSpec>(api, spec)?.parsed.ignored,
         Kind::ObjectStoreUser => parse_with_erasure::<ObjectStoreUserSpec>(api, spec)?.0.ignored,
     })
 }
@@ -68,6 +68,9 @@ fn a_bad_spec_is_refused_with_the_field_and_the_remedy() {
             dataPools: [{name: metadata}] => use another";
         assert_refused(api, Kind::Filesystem, filesystem);
         let store = "gateway: {port: 80, securePort: 443} => either port
+            gateway: {port: 80, console: {port: 80, publicUrl: 'http://s3'}} => its own port
+            gateway: {port: 80, console: {port: 81}} => write the S3 endpoint
+            gateway: {port: 80, websiteDomains: ['*.web']} => write each as
             gateway: {port: 80, sslCertificateRef: a} => needs securePort";
         assert_refused(api, Kind::ObjectStore, store);
         assert_refused(api, Kind::ObjectStoreUser, "{} => spec.store");

@@ -71,11 +71,17 @@ impl BucketCommand {
                         bucket.record.setting(nacre_bucket::REPLICATION).is_none(),
                         "the bucket is replicated for its present owner: delete those rules first"
                     );
-                    anyhow::ensure!(keep_policy || bucket.record.setting("policy").is_none(), "the bucket's policy may name its present owner: delete it, or add --keep-policy");
-bucket.set_owner(&user).await?;
-// The former owner may have subscribed again just before the change.
-if bucket.read_events().await?.is_some_and(|it| it.subscription.owner != user) { bucket.subscribe(0, "").await?; }
+                    anyhow::ensure!(
+                        keep_policy || bucket.record.setting("policy").is_none(),
+                        "the bucket's policy may name its present owner: delete it, or add \
+                         --keep-policy"
+                    );
+                    bucket.set_owner(&user).await?;
+                    // The former owner may have subscribed again just before the change.
+                    if bucket.read_events().await?.is_some_and(|it| it.subscription.owner != user) {
+                        bucket.subscribe(0, "").await?;
                     }
+                }
                 BucketCommand::Rm { bucket } => {
                     let _progress = progress::waiting("removing the bucket");
                     store.remove_bucket(&bucket).await?;
