@@ -8,6 +8,7 @@ use crate::{Bucket, Error, Result, Store, hex};
 use bytes::Bytes;
 use nacre_index::{Event, EventPage, ReadEvents, Reason, RecordEvents, SettleEvents};
 use prost::Message as _;
+use std::collections::BTreeSet;
 
 /// With its framing, a call of this size stays below the limit of a row.
 const RECEIPTS_BYTES_MAX: usize = 24 << 10;
@@ -20,19 +21,42 @@ pub struct Subscription {
     pub bucket: String,
     #[prost(bytes = "bytes", tag = "2")]
     pub id: Bytes,
-    #[prost(string, tag = "3")]
-    pub owner: String,
-    /// The kinds of event to record. With none, the rules apply only to earlier events.
+    /// It grows with each change of the rules, and each event has that of its time.
+    #[prost(uint64, tag = "3")]
+    pub generation: u64,
+    /// The kinds of event to record.
     #[prost(uint32, tag = "4")]
     pub kinds: u32,
-    /// Only gateways read these.
-    #[prost(string, tag = "5")]
-    pub rules: String,
+    /// The present ones, and earlier ones that may still have events.
+    #[prost(message, repeated, tag = "5")]
+    pub rules: Vec<EventRules>,
+}
+
+/// The rules of one generation.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[non_exhaustive]
+pub struct EventRules {
+    #[prost(uint64, tag = "1")]
+    pub generation: u64,
+    /// The bucket's owner at that time.
+    #[prost(string, tag = "2")]
+    pub owner: String,
+    /// Only gateways read it.
+    #[prost(string, tag = "3")]
+    pub text: String,
+}
+
+impl Subscription {
+    /// The rules that are in force.
+    pub fn current(&self) -> Option<&EventRules> {
+        self.rules.last().filter(|rules| rules.generation == self.generation)
+    }
 }
 
 impl Record for Subscription {}
 
 /// One pass over a bucket's events. It also brings each range up to the subscription.
+#[derive(Clone)]
 pub struct EventReader {
     pub subscription: Subscription,
     version: u64,
@@ -66,14 +90,42 @@ impl Bucket {
         self.store.read_events(&hex(&self.record.id)).await
     }
 
-    /// Once this returns, every change of these kinds is recorded.
-    pub async fn subscribe(&self, kinds: u32, rules: &str) -> Result<()> {
+    /// The generation that was read, and the earlier ones that have no events any more.
+    async fn spent_generations(&self) -> Result<(u64, BTreeSet<u64>)> {
+        let Some(mut reader) = self.read_events().await? else { return Ok(Default::default()) };
+        let Subscription { generation, rules, .. } = reader.subscription.clone();
+        let mut spent = BTreeSet::from_iter(rules.iter().map(|it| it.generation));
+        spent.remove(&generation);
+        while !spent.is_empty()
+            && let Some(events) = reader.next().await?
+        {
+            spent.retain(|it| events.iter().all(|event| event.generation != *it));
+        }
+        Ok((generation, spent))
+    }
+
+    /// Once this returns, every change of these kinds is recorded. It is refused as too large if the
+    /// earlier rules that still have events leave no room.
+    pub async fn subscribe(&self, kinds: u32, text: &str) -> Result<()> {
+        let (seen, spent) = self.spent_generations().await?;
         let set = |it: &mut Subscription| {
-            (it.bucket, it.id, it.kinds) = (self.name.clone(), self.record.id.clone(), kinds);
-            if kinds != 0 {
-                (it.owner, it.rules) = (self.record.owner.clone(), rules.into());
+            let is_same = |old: &EventRules| old.text == text && old.owner == self.record.owner;
+            if it.kinds == kinds && it.current().is_none_or(is_same) {
+                return;
             }
+            it.rules.retain(|old| it.generation != seen || !spent.contains(&old.generation));
+            (it.bucket, it.id, it.kinds) = (self.name.clone(), self.record.id.clone(), kinds);
+            it.generation += 1;
+            let (generation, owner) = (it.generation, self.record.owner.clone());
+            it.rules.extend((kinds != 0).then(|| EventRules {
+                generation,
+                owner,
+                text: text.into(),
+            }));
         };
+        if kinds == 0 && seen == 0 {
+            return Ok(());
+        }
         self.store.shared.subscriptions.update(&hex(&self.record.id), set).await?;
         let reader = self.read_events().await?.ok_or_else(|| Error::NoBucket(self.name.clone()))?;
         let mut from = reader.page(&Bytes::new(), 0).await?.high;
@@ -82,18 +134,27 @@ impl Bucket {
         }
         Ok(())
     }
+
+    /// Ends the subscription if it is another account's.
+    pub async fn unsubscribe_others(&self, account: &str) -> Result<()> {
+        let current = self.read_events().await?.and_then(|it| it.subscription.current().cloned());
+        match current.is_some_and(|rules| rules.owner != account) {
+            true => self.subscribe(0, "").await,
+            false => Ok(()),
+        }
+    }
 }
 
 impl EventReader {
     async fn page(&self, key: &Bytes, sequence: u64) -> Result<EventPage> {
-        let (tree, kinds) = (&self.tree, self.subscription.kinds);
+        let (tree, Subscription { kinds, generation, .. }) = (&self.tree, &self.subscription);
         for _ in 0..ATTEMPTS_MAX {
             let (range, page) = tree.ask_range(key, ReadEvents::new(key.clone(), sequence)).await?;
-            if page.subscription >= self.version {
+            if page.subscription >= *generation {
                 return Ok(page);
             }
             match tree
-                .ask(key, RecordEvents::new(key.clone(), page.high, kinds, self.version))
+                .ask(key, RecordEvents::new(key.clone(), page.high, *kinds, *generation))
                 .await
             {
                 Err(error) if error.is_race() => {
@@ -124,7 +185,7 @@ impl EventReader {
             }
             page => page?,
         };
-        if page.subscription > self.version {
+        if page.subscription > self.subscription.generation {
             return Ok(None);
         }
         self.after = match page.events.last().filter(|_| page.more) {

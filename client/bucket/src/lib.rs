@@ -65,7 +65,7 @@ pub use access::{Acl, Extra, Grant, Group, Right};
 pub use accounts::{ANONYMOUS, AccessKey, User};
 pub use content::Content;
 pub use error::Error;
-pub use events::{EventReader, Subscription};
+pub use events::{EventReader, EventRules, Subscription};
 pub use gc::{Gc, GcReport, GcStatus, RulesReader};
 pub use id::{hex, unhex};
 pub use lifecycle::{Calendar, DAY, Expiry, LIFECYCLE, LifecycleRule};

@@ -32,9 +32,7 @@ impl Bucket {
             return Err(Error::NoUser(account.into()));
         }
         self.store.overtake_quota(account, &self.record.owner).await?;
-        if self.read_events().await?.is_some_and(|it| it.subscription.owner != account) {
-            self.subscribe(0, "").await?;
-        }
+        self.unsubscribe_others(account).await?;
         let edit = |record: &mut BucketRecord| {
             let old = std::mem::replace(&mut record.owner, account.into());
             let former = record.former_owners().chain([&*old]).filter(|name| *name != account);
@@ -44,6 +42,8 @@ impl Bucket {
             old != account
         };
         self.change(edit).await?;
+        // The former owner may have subscribed again just before the change.
+        self.unsubscribe_others(account).await?;
         // A recount for the former owner may have raised the ranges' epochs meanwhile.
         for former in self.reread().await?.record.former_owners() {
             self.store.overtake_quota(account, former).await?;

@@ -8,6 +8,8 @@ use nacre_http_client::{Call, Client, is_confidential};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
@@ -48,19 +50,28 @@ fn form(pairs: &[(&str, &str)]) -> String {
     form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish()
 }
 
+/// The discovery document and the keys, with the time of their arrival.
+type Documents = (Instant, [Value; 2]);
+
+/// Clones share their keys. It needs a `LocalSet`.
+#[derive(Clone)]
 pub struct Provider {
-    pub issuer: Issuer,
+    pub issuer: Rc<Issuer>,
     client: Client,
-    /// The discovery document and the keys, with the time of their arrival.
-    documents: RefCell<Option<(Instant, [Value; 2])>>,
+    documents: Rc<RefCell<Option<Documents>>>,
     /// When the provider was last asked, and its last error.
-    attempt: Mutex<(Option<Instant>, String)>,
+    attempt: Arc<Mutex<(Option<Instant>, String)>>,
 }
 
 impl Provider {
     pub fn new(issuer: Issuer) -> Result<Provider> {
         let client = Client::new(&issuer.url, issuer.ca_pem.as_deref())?;
-        Ok(Provider { issuer, client, documents: None.into(), attempt: Mutex::default() })
+        Ok(Provider {
+            issuer: issuer.into(),
+            client,
+            documents: Rc::default(),
+            attempt: Arc::default(),
+        })
     }
 
     async fn json(&self, request: Request<String>) -> Result<Value> {
@@ -105,21 +116,21 @@ impl Provider {
         if let Some(documents) = known(if is_refreshed { VALID_FOR } else { age_max }) {
             return Ok(documents);
         }
-        let (asked, error) = &mut *self.attempt.lock().await;
-        if asked.is_none_or(|at| at.elapsed() >= RETRY_AFTER) {
-            // Also before it, because this future can be dropped.
-            *asked = Some(Instant::now());
-            match timeout(FETCH_TIMEOUT, self.fetch())
-                .await
-                .ok()
-                .context("it does not reply")
-                .flatten()
-            {
-                Ok(documents) => *self.documents.borrow_mut() = Some((Instant::now(), documents)),
-                Err(cause) => *error = format!("{cause:#}"),
+        let (mut attempt, own) = (self.attempt.clone().lock_owned().await, self.clone());
+        // It goes on if the client that has caused it leaves, because others wait for its result.
+        let refresh = tokio::task::spawn_local(async move {
+            let (asked, error) = &mut *attempt;
+            if asked.is_none_or(|at| at.elapsed() >= RETRY_AFTER) {
+                let fetched = timeout(FETCH_TIMEOUT, own.fetch()).await;
+                match fetched.ok().context("it does not reply").flatten() {
+                    Ok(documents) => drop(own.documents.replace(Some((Instant::now(), documents)))),
+                    Err(cause) => *error = format!("{cause:#}"),
+                }
+                *asked = Some(Instant::now());
             }
-            *asked = Some(Instant::now());
-        }
+            error.clone()
+        });
+        let error = refresh.await?;
         known(VALID_FOR).ok_or_else(|| anyhow!("cannot use the OpenID provider: {error}"))
     }
 

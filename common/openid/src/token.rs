@@ -42,11 +42,19 @@ impl Claims {
     /// The values of a claim. Dots reach into objects. An address that the provider has not verified
     /// is absent, because its user may have chosen it.
     pub fn values(&self, name: &str) -> Vec<String> {
-        if name == "email"
-            && ["email_verified", "xms_edov"].iter().all(|it| self.values(it) != ["true"])
-        {
-            return Vec::new();
-        }
+        if self.is_unverified(name) { Vec::new() } else { self.read(name) }
+    }
+
+    /// The values that [`Claims::values`] leaves out.
+    pub fn unverified(&self, name: &str) -> Vec<String> {
+        if self.is_unverified(name) { self.read(name) } else { Vec::new() }
+    }
+
+    fn is_unverified(&self, name: &str) -> bool {
+        name == "email" && ["email_verified", "xms_edov"].iter().all(|it| self.read(it) != ["true"])
+    }
+
+    fn read(&self, name: &str) -> Vec<String> {
         let nested = || {
             let mut objects = self.0.iter();
             let (value, path) = objects.find_map(|(key, value)| {

@@ -199,17 +199,11 @@ impl Directory {
         entity.links.iter().filter_map(|id| self.by_id(id)).filter(move |it| it.kind == kind)
     }
 
-    /// All policies that apply to a user or role, each with a name for messages.
-    pub fn policies<'a>(&'a self, entity: &'a Entity) -> Vec<(String, &'a str)> {
-        let mut all = Vec::new();
-        for holder in [entity].into_iter().chain(self.linked(entity, Kind::Group)) {
-            let named =
-                |name| format!("policy '{name}' of {} '{}'", holder.kind.word(), holder.name);
-            all.extend(holder.inline.iter().map(|(name, text)| (named(name), text.as_str())));
-            all.extend(
-                self.linked(holder, Kind::Policy).map(|it| (named(&it.name), it.document())),
-            );
-        }
-        all
+    /// The inline and attached policies of a user, group or role, each with a name for messages.
+    pub fn policies<'a>(&'a self, holder: &'a Entity) -> Vec<(String, &'a str)> {
+        let named = |name| format!("policy '{name}' of {} '{}'", holder.kind.word(), holder.name);
+        let inline = holder.inline.iter().map(|(name, text)| (named(name), text.as_str()));
+        let attached = self.linked(holder, Kind::Policy).map(|it| (named(&it.name), it.document()));
+        inline.chain(attached).collect()
     }
 }

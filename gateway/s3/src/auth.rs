@@ -3,7 +3,7 @@
 mod members;
 mod session;
 
-pub use members::{CLAIMS, Directories, Loaded, Member};
+pub use members::{CLAIMS, Directories, Loaded, Member, UNVERIFIED_EMAIL};
 pub use session::{RoleSession, Session};
 
 use crate::error::to_s3;
@@ -29,6 +29,7 @@ pub struct Identity {
     /// The account's key, also behind temporary credentials.
     pub access_key: String,
     pub key_created_ms: u64,
+    pub key_expires_ms: Option<u64>,
     pub key_policy: Option<String>,
     pub session_policy: Option<String>,
     /// The user or role, if it is not the account itself.
@@ -129,6 +130,7 @@ impl Inner {
             result => result.map_err(to_s3)?,
         };
         let (marked, mut member) = (record.policy.strip_prefix(crate::teams::KEY_MARK), None);
+        let mut key_expires_ms = None;
         if marked.is_some() {
             let loaded = self.directory(&record.user).await?;
             let key = loaded.directory.keys.get(access_key).ok_or_else(absent)?;
@@ -138,6 +140,7 @@ impl Inner {
             if key.expires_ms.is_some_and(|ms| ms <= self.now_ms()) {
                 return Err(unknown("has expired"));
             }
+            key_expires_ms = key.expires_ms;
             member = key
                 .user
                 .as_ref()
@@ -150,6 +153,7 @@ impl Inner {
             user: Some(record.user),
             access_key: access_key.into(),
             key_created_ms: record.created_ms,
+            key_expires_ms,
             member,
             ..Identity::default()
         };
@@ -177,7 +181,12 @@ impl Inner {
                 Some(member.ok_or_else(|| unknown("is of a role or provider that was deleted"))?);
             identity.user = Some(role.account.clone());
         }
-        let (secret, session_policy) = (session.secret_key.clone(), session.policy.clone());
+        let (secret, mut session_policy) = (session.secret_key.clone(), session.policy.clone());
+        if !session.policy_ids.is_empty() {
+            let loaded = self.directory(identity.account()).await?;
+            let all = session.whole_policy(&loaded.directory);
+            session_policy = Some(all.ok_or_else(|| unknown("is limited by a deleted policy"))?);
+        }
         Ok((Identity { session_policy, session: Some(session.into()), ..identity }, secret))
     }
 

@@ -8,7 +8,7 @@ use crate::auth::{Identity, Session};
 use crate::describe::{escape, value};
 use crate::error::{internal, to_s3};
 use crate::exchange::Exchange;
-use crate::front::{read_up_to, typed};
+use crate::front::{SIGN_INS, read_up_to, typed};
 use crate::gateway::Inner;
 use crate::origin::Origin;
 use crate::signature::v4::{ALGORITHM, presign, sha256};
@@ -114,12 +114,15 @@ impl Inner {
             "link" => self.console_user(&parts.headers).await?,
             _ => Identity::default(),
         };
-        let (charge, headers) = (self.admit(&identity, exchange).await?, parts.headers.clone());
+        let charge = match identity.user {
+            Some(_) => self.admit(&identity, exchange).await?,
+            None => self.state.budget.admit(SIGN_INS)?,
+        };
         let asker = Asker::new(
             identity,
             crate::operations::ASSUME_ROLE,
             Default::default(),
-            headers,
+            parts.headers.clone(),
             origin,
             exchange.clone(),
             charge,
@@ -190,7 +193,7 @@ impl Inner {
                 Some((
                     role,
                     Assumption { account, loaded, role, session_name }
-                        .admit_token(asker, issuer, &claims)
+                        .admit_token(asker, &provider.issuer, &claims)
                         .ok()?,
                 ))
             };

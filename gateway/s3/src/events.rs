@@ -5,7 +5,7 @@ use crate::describe::{escape, text, unescape};
 use crate::error::to_s3;
 use crate::gateway::Inner;
 use crate::settings;
-use nacre_bucket::{Bucket, Subscription};
+use nacre_bucket::{Bucket, EventRules, Subscription};
 use nacre_index::Event;
 use s3s::dto::{
     GetBucketNotificationConfigurationInput, GetBucketNotificationConfigurationOutput,
@@ -18,11 +18,6 @@ use s3s::{S3Result, s3_error};
 pub const NOTIFICATION: &str = "notification";
 /// The present rules and the replaced ones share one record.
 const RULES_BYTES_MAX: usize = 7 << 10;
-const RECORD_BYTES_MAX: usize = 15 << 10;
-/// It precedes the end and the document of each set of replaced rules. XML cannot contain it.
-const REPLACED: char = '\0';
-/// Events have the time of an OSD.
-const CLOCK_SKEW_MS: u64 = 250;
 
 const NAMES: [(u32, &str); 10] = [
     (Event::PUT, "ObjectCreated:Put"),
@@ -40,19 +35,32 @@ const NAMES: [(u32, &str); 10] = [
 pub struct Rule {
     id: String,
     pub webhook: String,
+    /// The account that has stored it.
+    pub owner: String,
     kinds: u32,
     /// The prefix and the suffix of keys. AWS takes each URL-encoded, and MinIO as it is.
     ends: [[String; 2]; 2],
-    /// A replaced rule still applies to earlier events.
-    until_ms: u64,
+    /// It applies to the events of this generation, also after it was replaced.
+    generation: u64,
 }
 
 impl Rule {
     pub fn matches(&self, event: &Event) -> bool {
         self.kinds & event.kind != 0
-            && event.time_ms <= self.until_ms
+            && event.generation == self.generation
             && self.ends[0].iter().any(|it| event.key.starts_with(it.as_bytes()))
             && self.ends[1].iter().any(|it| event.key.ends_with(it.as_bytes()))
+    }
+
+    /// Whether one event can match both.
+    fn overlaps(&self, other: &Rule) -> bool {
+        let meet = |at: usize, has: fn(&str, &str) -> bool| {
+            let mut own = self.ends[at].iter();
+            own.any(|a| other.ends[at].iter().any(|b| has(a, b) || has(b, a)))
+        };
+        self.kinds & other.kinds != 0
+            && meet(0, |a, b| a.starts_with(b))
+            && meet(1, |a, b| a.ends_with(b))
     }
 }
 
@@ -70,21 +78,18 @@ fn kinds(given: &str) -> S3Result<u32> {
     }
 }
 
-/// The documents of a subscription, each with its end. The first is the present one.
-fn documents(stored: &str) -> impl Iterator<Item = (u64, &str)> {
-    stored.split(REPLACED).map(|text| {
-        let (end, document) = text.split_at(text.find('<').unwrap_or(0));
-        (end.parse().unwrap_or(u64::MAX), document)
-    })
+/// The rules of all generations of a subscription.
+pub fn rules(subscription: &Subscription) -> S3Result<Vec<Rule>> {
+    let mut all = Vec::new();
+    for EventRules { generation, owner, text, .. } in &subscription.rules {
+        let own = |rule| Rule { generation: *generation, owner: owner.clone(), ..rule };
+        all.extend(parse(text)?.into_iter().map(own));
+    }
+    Ok(all)
 }
 
-/// Reads a notification configuration, or all those of a subscription.
-pub fn rules(stored: &str) -> S3Result<Vec<Rule>> {
-    let all = documents(stored).map(|(until_ms, document)| parse(document, until_ms));
-    Ok(all.collect::<S3Result<Vec<_>>>()?.into_iter().flatten().collect())
-}
-
-fn parse(document: &str, until_ms: u64) -> S3Result<Vec<Rule>> {
+/// Reads a notification configuration.
+pub fn parse(document: &str) -> S3Result<Vec<Rule>> {
     let all: NotificationConfiguration = settings::parse(document)?;
     if all.event_bridge_configuration.is_some() || all.lambda_function_configurations.is_some() {
         return Err(s3_error!(
@@ -130,30 +135,23 @@ fn parse(document: &str, until_ms: u64) -> S3Result<Vec<Rule>> {
         let ends = ends
             .map(Option::unwrap_or_default)
             .map(|end| [unescape(&end).unwrap_or(end.clone()), end]);
+        let (id, webhook) = (id.unwrap_or_default(), name.into());
+        let rule = Rule { id, webhook, owner: String::new(), kinds, ends, generation: 0 };
         // `mc event add --ignore-existing` matches this text.
-        if rules
-            .iter()
-            .any(|it: &Rule| it.webhook == name && it.ends == ends && it.kinds & kinds != 0)
-        {
+        if rules.iter().any(|it: &Rule| it.webhook == name && it.overlaps(&rule)) {
             return Err(s3_error!(
                 InvalidArgument,
                 "An object key name filtering rule defined with overlapping prefixes, overlapping \
                  suffixes, or overlapping combinations of prefixes and suffixes for the same event types."
             ));
         }
-        rules.push(Rule {
-            id: id.unwrap_or_default(),
-            webhook: name.into(),
-            kinds,
-            ends,
-            until_ms,
-        });
+        rules.push(rule);
     }
     Ok(rules)
 }
 
 /// One element of `Records`, as JSON. The index does not know the client's address or request.
-pub fn record(subscription: &Subscription, rule: &Rule, event: &Event) -> String {
+pub fn record(bucket: &str, rule: &Rule, event: &Event) -> String {
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let name = NAMES.iter().find(|(kind, _)| *kind == event.kind).map_or("", |(_, name)| name);
     let mut object = format!(
@@ -181,54 +179,26 @@ pub fn record(subscription: &Subscription, rule: &Rule, event: &Event) -> String
         name,
         quoted(&event.account),
         quoted(&rule.id),
-        quoted(&subscription.owner),
+        quoted(&rule.owner),
         object,
-        bucket = subscription.bucket,
+        bucket = bucket,
     )
 }
 
 /// The rules that are in force.
 pub async fn stored(bucket: &Bucket) -> nacre_bucket::Result<Option<String>> {
-    Ok(bucket
-        .read_events()
-        .await?
-        .map(|it| it.subscription)
-        .filter(|it| it.kinds != 0)
-        .and_then(|it| Some(documents(&it.rules).next()?.1.into())))
+    Ok(bucket.read_events().await?.and_then(|it| Some(it.subscription.current()?.text.clone())))
 }
 
 pub async fn subscribe(bucket: &Bucket, document: &str) -> S3Result<()> {
-    let kinds = rules(document)?.iter().fold(0, |all, rule| all | rule.kinds);
-    let mut all = document.to_owned();
-    match bucket.read_events().await.map_err(to_s3)? {
-        None if kinds == 0 => return Ok(()),
-        Some(mut old) if kinds != 0 && old.subscription.owner == bucket.record.owner => {
-            let (now_ms, mut oldest_ms) = (bucket.store().pool().cluster().wall_ms(), u64::MAX);
-            // Only the last rules are kept unseen, because a backlog can take long to read.
-            while old.subscription.rules.contains(REPLACED)
-                && let Some(events) = old.next().await.map_err(to_s3)?
-            {
-                oldest_ms =
-                    events.iter().fold(oldest_ms, |oldest, event| oldest.min(event.time_ms));
-                if documents(&old.subscription.rules).all(|(end, _)| end >= oldest_ms) {
-                    break;
-                }
-            }
-            for (end, text) in documents(&old.subscription.rules)
-                .filter(|(end, text)| *end >= oldest_ms && *text != document)
-            {
-                all += &format!("{REPLACED}{}{text}", end.min(now_ms + CLOCK_SKEW_MS));
-            }
-        }
-        _ => {}
-    }
-    if all.len() > RECORD_BYTES_MAX {
-        return Err(s3_error!(
+    let kinds = parse(document)?.iter().fold(0, |all, rule| all | rule.kinds);
+    bucket.subscribe(kinds, document).await.map_err(|error| match error.reason() {
+        Some(nacre_index::Reason::TooLarge) => s3_error!(
             OperationAborted,
             "earlier rules still have undelivered events: retry after those"
-        ));
-    }
-    bucket.subscribe(kinds, &all).await.map_err(to_s3)
+        ),
+        _ => to_s3(error),
+    })
 }
 
 pub async fn put_bucket_notification_configuration(
@@ -238,7 +208,7 @@ pub async fn put_bucket_notification_configuration(
 ) -> S3Result<PutBucketNotificationConfigurationOutput> {
     let (bucket, document) =
         (gateway.bucket(asker).await?, settings::write(&input.notification_configuration)?);
-    if document.len() > RULES_BYTES_MAX || document.contains(REPLACED) {
+    if document.len() > RULES_BYTES_MAX {
         return Err(s3_error!(
             InvalidArgument,
             "the notification rules must be at most 7 KiB of text"
@@ -246,7 +216,7 @@ pub async fn put_bucket_notification_configuration(
     }
     let (known, owner) = (gateway.integrations().await?, &bucket.record.owner);
     if let Some(Rule { webhook, .. }) =
-        rules(&document)?.iter().find(|it| known.webhook(&it.webhook, owner).is_none())
+        parse(&document)?.iter().find(|it| known.webhook(&it.webhook, owner).is_none())
     {
         return Err(s3_error!(
             InvalidArgument,
@@ -255,8 +225,9 @@ pub async fn put_bucket_notification_configuration(
         ));
     }
     subscribe(&bucket, &document).await?;
-    if bucket.reread().await.map_err(to_s3)?.record.owner != *owner {
-        bucket.subscribe(0, "").await.map_err(to_s3)?;
+    let present = bucket.reread().await.map_err(to_s3)?.record.owner;
+    if present != *owner {
+        bucket.unsubscribe_others(&present).await.map_err(to_s3)?;
         return Err(s3_error!(OperationAborted, "the bucket has changed its owner"));
     }
     Ok(Default::default())

@@ -42,6 +42,8 @@ use std::sync::Arc;
 const HEADERS_BYTES_MAX: usize = 16 << 10;
 /// In place of an account, for forms whose signer is not known yet.
 const FORMS: &str = "*forms";
+/// Signing in has its own share, which the visitors of a busy website cannot use up.
+pub const SIGN_INS: &str = "*sign-ins";
 
 /// Answers the requests of one worker.
 pub struct Front {
@@ -84,7 +86,7 @@ impl Front {
             .filter(|_| !is_console);
         let is_site = site.is_some() && parts.method != Method::OPTIONS;
         let target = match is_console || site.is_some() {
-            true => Target::in_bucket(&parts, site),
+            true => Target::in_bucket(&parts, site, is_site),
             false => Target::parse(&parts, &config.domains),
         };
         if is_console {

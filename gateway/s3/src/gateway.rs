@@ -31,8 +31,7 @@ pub struct Inner {
     /// With the time at which it was read.
     pub seal: RefCell<(std::time::Instant, Rc<Seal>)>,
     pub accounts: Accounts,
-    /// Few IAM actions run at once, and one of an account, because each holds copies of a whole directory.
-    pub iam_turns: [tokio::sync::Mutex<()>; 8],
+    pub iam_turns: crate::iam::Turns,
     pub directories: Rc<crate::auth::Directories>,
     /// By the names of their issuers.
     pub providers: RefCell<HashMap<String, Rc<nacre_openid::Provider>>>,

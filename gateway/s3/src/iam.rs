@@ -10,9 +10,13 @@ use nacre_bucket::Error;
 use nacre_iam::{Call, Directory, Host, Key, Kind, Parameters, Tags};
 use s3s::{S3Result, s3_error};
 use serde_json::Value;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use tokio::sync::{Mutex, Semaphore};
 
 const ATTEMPTS_MAX: u32 = 100;
+const ACTIONS_AT_ONCE_MAX: usize = 8;
 
 struct Caller<'a> {
     asker: &'a Asker,
@@ -32,15 +36,25 @@ impl Host for Caller<'_> {
         parameters.add_tags(&mut given)?;
         given.iter().for_each(|(key, value)| context.add_request_tag(key, value));
         parameters.list("TagKeys", "").iter().for_each(|key| context.add("aws:TagKeys", key));
+        let account = self.asker.name();
         if let Some(arn) = parameters.get("PolicyArn") {
-            let [short, long] =
-                ["", self.asker.name()].map(|account| format!("arn:aws:iam::{account}:policy/"));
-            context.add("iam:PolicyARN", &arn.replacen(&short, &long, 1));
+            let [short, long] = ["", account].map(|it| format!("arn:aws:iam::{it}:policy/"));
             context.add("iam:PolicyARN", &arn.replacen(&long, &short, 1));
+            context.policy_alias = Some(arn.replacen(&short, &long, 1));
         }
-        let question =
-            Question::about(self.asker, &self.action, [self.asker.name(), resource], &context);
-        self.asker.check_own(&question).map_err(|error| nacre_iam::Error {
+        // Tags can grant rights, so they need their own action when something is created too.
+        let created = self.action.strip_prefix("iam:Create").filter(|_| !given.is_empty());
+        let mut actions =
+            [self.action.clone()].into_iter().chain(created.map(|it| format!("iam:Tag{it}")));
+        let check = |action: String| {
+            self.asker.check_own(&Question::about(
+                self.asker,
+                &action,
+                [account, resource],
+                &context,
+            ))
+        };
+        actions.try_for_each(check).map_err(|error| nacre_iam::Error {
             code: "AccessDenied",
             status: 403,
             message: error.message().unwrap_or_default().into(),
@@ -56,6 +70,31 @@ impl Host for Caller<'_> {
 
     fn has_issuer(&self, name: &str) -> bool {
         self.integrations.issuers.contains_key(name)
+    }
+}
+
+/// Few actions run at once, because each holds copies of a whole directory. An account has one of them.
+pub struct Turns {
+    of_accounts: RefCell<HashMap<String, Weak<Mutex<()>>>>,
+    of_all: Semaphore,
+}
+
+impl Default for Turns {
+    fn default() -> Turns {
+        Turns { of_accounts: RefCell::default(), of_all: Semaphore::new(ACTIONS_AT_ONCE_MAX) }
+    }
+}
+
+impl Turns {
+    async fn take(&self, account: &str) -> impl Sized {
+        let own: Arc<Mutex<()>> = {
+            let mut all = self.of_accounts.borrow_mut();
+            all.retain(|_, turn| turn.strong_count() > 0);
+            let own = all.get(account).and_then(Weak::upgrade).unwrap_or_default();
+            all.insert(account.into(), Arc::downgrade(&own));
+            own
+        };
+        (own.lock_owned().await, self.of_all.acquire().await)
     }
 }
 
@@ -77,10 +116,7 @@ impl Inner {
             ));
         }
         teams::require_level(store).await.map_err(to_s3)?;
-        let turn = self.iam_turns
-            [nacre_types::fnv1a64(account.as_bytes()) as usize % self.iam_turns.len()]
-        .lock()
-        .await;
+        let turn = self.iam_turns.take(account).await;
         let integrations = self.integrations().await?;
         let host = Caller {
             asker,
@@ -97,7 +133,7 @@ impl Inner {
             if action.contains("AccessKey")
                 && caller.or(parameters.clone().get("UserName")).is_none()
             {
-                self.add_plain_keys(account, &mut before).await.map_err(to_s3)?;
+                self.add_plain_keys(account, action, &mut before).await.map_err(to_s3)?;
             }
             let (directory, now_ms, new_id) =
                 (&mut before.clone(), self.now_ms(), &pair.access_key);
@@ -105,6 +141,14 @@ impl Inner {
                 Call { account, caller, directory, parameters, host: &host, now_ms, new_id }
                     .run()
                     .map_err(of_iam)?;
+            if let Some(new) = directory.keys.get(new_id)
+                && identity
+                    .key_expires_ms
+                    .is_some_and(|own| new.expires_ms.is_none_or(|it| it > own))
+            {
+                let text = "a key that expires cannot create one that outlasts it: use another key";
+                return Err(s3_error!(AccessDenied, "{text}"));
+            }
             let name = parameters.clone().get("RoleName").map(String::from);
             let role = name.and_then(|name| directory.named(Kind::Role, &name)).cloned();
             if let Some((trust, mut role)) = host.trust.take().zip(role.clone()) {
@@ -134,15 +178,18 @@ impl Inner {
     async fn add_plain_keys(
         &self,
         account: &str,
+        action: &str,
         directory: &mut Directory,
     ) -> nacre_bucket::Result<()> {
         for key in self.store.access_keys(Some(account)).await? {
-            if !directory.keys.contains_key(&key.id)
+            let is_listed = action == "ListAccessKeys";
+            if directory.keys.get(&key.id).is_none_or(|it| is_listed && it.user.is_none())
                 && self
                     .own_policy(account, &key.id)
                     .await?
                     .is_some_and(|it| !it.starts_with(KEY_MARK))
             {
+                // It has an entry if a change was interrupted, which is then not in force.
                 directory.keys.insert(key.id, Key { created_ms: key.created_ms, ..Key::default() });
             }
         }

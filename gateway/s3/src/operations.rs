@@ -290,6 +290,11 @@ pub const ASSUME_ROLE: &Operation = &Operation {
     headers: &[],
 };
 
+/// The parameters and headers that select an operation.
+pub fn selectors() -> impl Iterator<Item = &'static str> {
+    ALL.iter().flat_map(|operation| operation.selectors).copied()
+}
+
 /// The simplest operation that needs an action.
 pub fn plainest(action: Action) -> &'static Operation {
     ALL.iter()

@@ -3,7 +3,7 @@
 use crate::access::Asker;
 use crate::error::of_iam;
 use crate::exchange::Exchange;
-use crate::front::{read_up_to, typed};
+use crate::front::{SIGN_INS, read_up_to, typed};
 use crate::gateway::Inner;
 use crate::operations::ASSUME_ROLE;
 use crate::origin::Origin;
@@ -55,9 +55,10 @@ impl Inner {
             form_urlencoded::parse(&body).into_owned().chain(std::mem::take(&mut target.query));
         let parameters = Parameters::new(pairs.collect()).map_err(of_iam)?;
         let action = parameters.get("Action").unwrap_or_default();
-        let identity =
-            if action == "AssumeRoleWithWebIdentity" { Default::default() } else { identity };
-        let charge = self.admit(&identity, exchange).await?;
+        let (charge, identity) = match action {
+            "AssumeRoleWithWebIdentity" => (self.state.budget.admit(SIGN_INS)?, Default::default()),
+            _ => (self.admit(&identity, exchange).await?, identity),
+        };
         let asker = Asker::new(
             identity,
             ASSUME_ROLE,

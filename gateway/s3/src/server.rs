@@ -28,6 +28,8 @@ use tokio_rustls::server::TlsStream;
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Proxies and load balancers keep an idle connection for up to 600 s, and must close it first.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(620);
+/// While few connections are left, idle ones make room for new ones within this time.
+const CROWDED_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// After a stop, handshakes get this long to complete, and open connections to send a last request.
 const HANDSHAKE_GRACE: Duration = Duration::from_millis(200);
 const REQUEST_GRACE: Duration = Duration::from_secs(2);
@@ -256,12 +258,10 @@ async fn serve_http(
     let interim = Rc::new(interim);
     let socket = Socket::new(stream, interim.clone(), &shared.config);
     let (interim, stopping) = (&*interim, &stopping);
+    let is_crowded = || shared.connections.available_permits() < shared.config.connections_max / 10;
     let answer = service_fn(move |request| async move {
         let mut response = shared.front.answer(peer, interim, request).await;
-        // Idle connections leave room for new ones.
-        if *stopping.borrow()
-            || shared.connections.available_permits() < shared.config.connections_max / 10
-        {
+        if *stopping.borrow() || is_crowded() {
             response.headers_mut().insert("connection", http::HeaderValue::from_static("close"));
         }
         Ok::<_, Infallible>(response)
@@ -275,7 +275,13 @@ async fn serve_http(
         .serve_connection(TokioIo::new(socket), answer);
     let mut connection = pin!(connection);
     let closing = async {
-        let _ = stopping.clone().wait_for(|stopping| *stopping).await;
+        let mut stopping = stopping.clone();
+        while tokio::time::timeout(CROWDED_IDLE_TIMEOUT, stopping.wait_for(|it| *it)).await.is_err()
+        {
+            if is_crowded() {
+                return;
+            }
+        }
         tokio::time::sleep(REQUEST_GRACE).await;
     };
     let ended = tokio::select! {

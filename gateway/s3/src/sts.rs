@@ -178,12 +178,12 @@ impl Inner {
         }))
     }
 
-    /// The statements of `Policy` and of all `PolicyArns`, as one policy.
+    /// The text of `Policy`, and the IDs of `PolicyArns`.
     async fn session_policy(
         &self,
         account: &str,
         parameters: &Parameters,
-    ) -> S3Result<Option<String>> {
+    ) -> S3Result<(Option<String>, Vec<String>)> {
         let given = parameters.get("Policy").map(|text| text.trim_start_matches('\u{feff}'));
         if given.is_some_and(|text| text.len() > POLICY_BYTES_MAX) {
             return Err(too_large("the policy", POLICY_BYTES_MAX));
@@ -191,30 +191,15 @@ impl Inner {
         given
             .map_or(Ok(()), crate::check_key_policy)
             .map_err(|why| of_iam(Error::malformed(why)))?;
-        let arns = parameters.list("PolicyArns", ".arn");
-        if arns.is_empty() {
-            return Ok(given.map(String::from));
-        }
+        let (arns, mut ids) = (parameters.list("PolicyArns", ".arn"), Vec::new());
         Error::limit("PolicyArns", arns.len(), 10).map_err(of_iam)?;
-        let (loaded, mut texts) = (self.directory(account).await?, Vec::from_iter(given));
         for arn in arns {
+            let loaded = self.directory(account).await?;
             let policy = loaded.directory.by_arn(account, Kind::Policy, arn);
-            texts.push(
-                policy
-                    .ok_or_else(|| of_iam(Error::invalid(format!("there is no policy {arn}"))))?
-                    .document(),
-            );
+            let absent = || of_iam(Error::invalid(format!("there is no policy {arn}")));
+            ids.push(policy.ok_or_else(absent)?.id.clone());
         }
-        let statements = |text| {
-            match serde_json::from_str::<Value>(text).unwrap_or_default()["Statement"].take() {
-                Value::Array(all) => all,
-                one => vec![one],
-            }
-        };
-        Ok(Some(
-            json!({"Statement": Vec::from_iter(texts.into_iter().flat_map(statements))})
-                .to_string(),
-        ))
+        Ok((given.map(String::from), ids))
     }
 
     /// Issues a session with the request's duration and policies.
@@ -226,10 +211,11 @@ impl Inner {
         parameters: &Parameters,
     ) -> S3Result<Value> {
         let seconds = parameters.number("DurationSeconds", 900..=seconds_max).map_err(of_iam)?;
-        let policy = self.session_policy(account, parameters).await?;
+        let (policy, policy_ids) = self.session_policy(account, parameters).await?;
         parameters.finish().map_err(of_iam)?;
         let until_ms = self.now_ms() + seconds.unwrap_or(SECONDS_DEFAULT) * 1000;
-        let [key, secret, token] = self.issue(Session { policy, until_ms, ..session }).await?;
+        let [key, secret, token] =
+            self.issue(Session { policy, policy_ids, until_ms, ..session }).await?;
         Ok(
             json!({"AccessKeyId": key, "SecretAccessKey": secret, "SessionToken": token, "Expiration": nacre_iam::date(until_ms)}),
         )

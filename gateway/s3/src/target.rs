@@ -47,10 +47,10 @@ pub fn website(parts: &Parts, domains: &[String], is_only_use: bool) -> Option<S
 
 impl Target {
     pub fn parse(parts: &Parts, domains: &[String]) -> S3Result<Target> {
-        Target::in_bucket(parts, bucket_in_host(host(parts), domains))
+        Target::in_bucket(parts, bucket_in_host(host(parts), domains), false)
     }
 
-    pub fn in_bucket(parts: &Parts, of_host: Option<String>) -> S3Result<Target> {
+    pub fn in_bucket(parts: &Parts, of_host: Option<String>, is_site: bool) -> S3Result<Target> {
         let path = percent_encoding::percent_decode_str(parts.uri.path()).decode_utf8();
         let path = path.map_err(|_| s3_error!(InvalidURI, "the path is not valid UTF-8"))?;
         let rest = path
@@ -61,7 +61,10 @@ impl Target {
             None => rest.split_once('/').unwrap_or((rest, "")),
         };
         let query = parts.uri.query().unwrap_or_default();
-        if percent_encoding::percent_decode_str(query).decode_utf8().is_err() {
+        // Links to pages and objects can carry tracking parameters in any encoding.
+        let is_link = is_site || !key.is_empty() && parts.method.is_safe();
+        let mut pairs = query.split('&').filter(|pair| !is_link || pair.starts_with("response-"));
+        if pairs.any(|pair| percent_encoding::percent_decode_str(pair).decode_utf8().is_err()) {
             return Err(s3_error!(InvalidURI, "the query is not valid UTF-8"));
         }
         Ok(Target {

@@ -3,6 +3,7 @@
 mod background;
 pub(crate) mod certificate;
 mod delivery;
+mod feed;
 pub mod integrations;
 pub mod serve;
 pub(crate) mod usage;

@@ -29,10 +29,12 @@ async function persist(method, path, options) {
   }
 }
 
-/** @type {(path: string, file: File, progress: (bytes: number) => void, stop: AbortController) => Promise<unknown>} */
-async function put(path, file, progress, { signal }) {
+/** @type {(path: string, file: File, progress: (bytes: number) => void, signal: AbortSignal, replaces: boolean) => Promise<unknown>} */
+async function put(path, file, progress, signal, replaces) {
+  /** @type {Record<string, string>} */
+  const condition = replaces ? {} : { "If-None-Match": "*" };
   const headers = { "Content-Type": file.type || "application/octet-stream" };
-  if (file.size <= PART_BYTES) return persist("PUT", path, { headers, body: file, progress, signal });
+  if (file.size <= PART_BYTES) return persist("PUT", path, { headers: { ...headers, ...condition }, body: file, progress, signal });
   const begun = await persist("POST", path, { headers, query: { uploads: "" }, signal });
   const query = { uploadId: text(begun.responseXML, "UploadId") };
   const bytes = Math.max(PART_BYTES, Math.ceil(file.size / PARTS_MAX));
@@ -55,7 +57,7 @@ async function put(path, file, progress, { signal }) {
   try {
     await Promise.all(Array.from({ length: PARTS_AT_ONCE }, work));
     const body = `<CompleteMultipartUpload>${parts.map((part) => part.xml).join("")}</CompleteMultipartUpload>`;
-    return await persist("POST", path, { query, body, signal });
+    return await persist("POST", path, { headers: condition, query, body, signal });
   } catch (error) {
     await s3("DELETE", path, { query }).catch(() => null);
     throw error;
@@ -75,11 +77,15 @@ export async function upload(folder, files) {
   try {
     for (const [name, file] of files) {
       label.textContent = `${name} (${count + 1} of ${files.length}, ${size(total)} in all)`;
-      if (!replaces && await s3("HEAD", folder + name).catch(() => null)) {
+      const send = () => put(folder + name, file, (bytes) => (bar.value = done + bytes), stop.signal, replaces);
+      // The first request spares an upload in vain. The condition decides.
+      const exists = (!replaces && await s3("HEAD", folder + name).catch(() => null)) ||
+        await send().then(() => false, (error) => error.status === 412 || Promise.reject(error));
+      if (exists) {
         replaces = !!await ask(`${name} exists`, "Replace", "Replace it, and any others of this upload that exist?");
         if (!replaces) throw new Error(`${name} exists.`);
+        await send();
       }
-      await put(folder + name, file, (bytes) => (bar.value = done + bytes), stop);
       [done, count] = [done + file.size, count + 1];
     }
     label.textContent = `Uploaded ${count === 1 ? files[0][0] : `${count} files`}, ${size(total)}.`;

@@ -36,7 +36,7 @@ async function signIn() {
   // Any account can offer a role, so the user always sees whose it is.
   if (roles) return main.append("Continue as", ...roles.map((one) => button(`${one.name} in ${one.account}`, () => setSession(one))));
   /** @type {string[]} */
-  const issuers = await call("issuers");
+  const issuers = await call("issuers").catch((error) => (report(error), []));
   main.append(
     ...issuers.map((issuer) => button(`Sign in with ${issuer}`, () => beginSignIn(issuer), "primary name")),
     form("action", async ({ key, secret }) => setSession(await call("login", { key: key.trim(), secret: secret.trim() })),

@@ -10,7 +10,7 @@ use crate::record::Version;
 use crate::table::{Result, Table, decode};
 use prost::Message as _;
 
-const DESTINATIONS_MAX: usize = 256;
+const MARKS_MAX: usize = 256;
 
 /// The field of an object's `extra` in which a gateway says that a form or a copy has created it.
 #[derive(prost::Message)]
@@ -27,6 +27,7 @@ impl Table<'_> {
         let event = Event {
             sequence: self.header.next_order(self.now_ms),
             kind,
+            generation: self.log.subscription,
             time_ms: self.now_ms,
             version: (!version.null).then_some(version.order),
             size: version.object.size,
@@ -81,19 +82,22 @@ pub(crate) fn settle(
     table: &mut Table<'_>,
     SettleEvents { events }: &SettleEvents,
 ) -> Result<Done> {
-    if events.len() >= ROWS_MAX / 2 || events.iter().any(|it| it.delivered.len() > DESTINATIONS_MAX)
-    {
+    if events.len() >= ROWS_MAX / 2 {
         return Err(Reason::TooLarge.into());
     }
     events.first().map_or(Ok(()), |first| table.header.admit(&first.key))?;
-    for Event { key, sequence, delivered, .. } in events {
+    for Event { key, sequence, marks, wanted, .. } in events {
         let row = keys::event(key, *sequence);
-        if !table.header.covers(key) {
-            continue;
-        } else if delivered.is_empty() {
+        let stored = if table.header.covers(key) { table.read::<Event>(&row)? } else { None };
+        let Some(mut event) = stored else { continue };
+        event.marks.retain(|mark| !marks.contains(mark));
+        event.marks.extend(marks);
+        if event.marks.len() > MARKS_MAX {
+            return Err(Reason::TooLarge.into());
+        } else if wanted.iter().all(|mark| event.marks.contains(mark)) {
             table.remove(row)?;
-        } else if let Some(stored) = table.read(&row)? {
-            table.set(row, &Event { delivered: delivered.clone(), ..stored })?;
+        } else {
+            table.set(row, &event)?;
         }
     }
     Ok(Done {})

@@ -26,7 +26,7 @@ pub(crate) struct LogState {
     /// The kinds of event to record.
     #[prost(uint32, tag = "25")]
     pub kinds: u32,
-    /// The version of the subscription that asked for them.
+    /// The generation of the subscription that asked for them.
     #[prost(uint64, tag = "26")]
     pub subscription: u64,
 }

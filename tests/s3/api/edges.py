@@ -29,7 +29,7 @@ class Edges(Served):
         site = dict(IndexDocument=dict(Suffix="index.html"), ErrorDocument=dict(Key="404.html"))
         self.ask("put_bucket_website", WebsiteConfiguration=site | dict(RoutingRules=[rule]))
         for path, expected in {
-            "/?acl": (200, "index.html"),
+            "/?acl&a=%E9": (200, "index.html"),
             "/a%20b?x=1": (302, "/a%20b/?x=1"),
             "/a%20b/": (200, "a b/index.html"),
             "/private": (403, "404.html"),
@@ -48,7 +48,7 @@ class Edges(Served):
         self.put("k", Metadata={"shade": "<blue>"}, **PUBLIC), self.put("p", Metadata={"a": "hidden"})
         self.ask("put_bucket_acl", **PUBLIC)
         send, idle = self.gateway.send, {"x-amz-object-lock-mode": "GOVERNANCE"}
-        for query in "d587bbd6", "v2", "download", "utm_term=":
+        for query in "d587bbd6", "v2", "download", "utm_term=", "a=%E9":
             self.assertEqual(send("GET", f"/{self.bucket}/k?{query}", None, idle), (200, b"x"))
         for path in "/k?torrent", "?logging", "?start-after=k":
             self.assertEqual(send("GET", f"/{self.bucket}{path}")[0], 501)
@@ -72,6 +72,13 @@ class Edges(Served):
                       self.gateway.post(form, b"x")[1].decode())
         retention = self.ask("get_object_retention", Key="k")["Retention"]
         self.ask("put_object_retention", Key="k", Retention=retention)
+
+    def test_an_old_link_to_a_listing_reads_no_setting(self):
+        old = self.gateway.client(self.key, signature_version="s3")
+        link = old.generate_presigned_url("list_objects", dict(Bucket=self.bucket))
+        for more in "", "&notification", "&replication", "&website", "&encryption":
+            status, _ = self.gateway.send("GET", link.removeprefix(self.gateway.endpoint) + more)
+            self.assertEqual(status, 403 if more else 200)
 
     def test_a_refused_upload_shows_its_error(self):
         self.assertEqual(self.gateway.send("PUT", f"/{self.bucket}/k", bytes(64 * MIB))[0], 403)

@@ -24,7 +24,7 @@ class Handler(BaseHTTPRequestHandler):
             return
         if b"poison" not in body:
             own.records += json.loads(body)["Records"]
-        self.send_response_only(400 if b"poison" in body else 204)
+        self.send_response_only(404 if b"poison" in body else 204)
         self.end_headers()
 
 
@@ -77,9 +77,28 @@ class Events(Served):
         self.assertFalse(is_on_disks(one.token))
         nacre("s3", "webhook", "rm", one.name)
 
+    def test_a_waiting_event_keeps_the_rules_and_the_owner_of_its_time(self):
+        heir = new_account()
+        first, second, third = (Receiver(user) for user in (self.user, self.user, heir["user"]))
+        first.is_away = second.is_away = True
+        for name, receiver in ("a", first), ("b", second), ("c", first):
+            self.ask("put_bucket_notification_configuration", **rules(receiver.rule))
+            self.put(name)
+        nacre("s3", "bucket", "chown", self.bucket, heir["user"])
+        self.s3 = self.gateway.client(heir)
+        self.put("unwanted")
+        self.ask("put_bucket_notification_configuration", **rules(third.rule))
+        self.put("d")
+        wait_for("the new owner's event", third.events)
+        first.is_away = second.is_away = False
+        wait_for("the others", lambda: len(first.events() + second.events()) == 3)
+        self.assertEqual([sorted(dict(one.events())) for one in (first, second, third)],
+                         [["a", "c"], ["b"], ["d"]])
+
     def test_only_an_administrator_chooses_destinations(self):
         own, foreign = Receiver(self.user).rule, Receiver(new_account()["user"]).rule
         for queues in ([foreign], [own | dict(QueueArn="http://127.0.0.1:1/")], [own] * 100,
+                       [own, own | dict(Filter={"Key": {"FilterRules": [dict(Name="prefix", Value="a")]}})],
                        [own | dict(Events=["s3:ObjectAccessed:*"])]):
             self.refused("InvalidArgument", "put_bucket_notification_configuration", **rules(*queues))
         for queues in [own], []:

@@ -87,6 +87,10 @@ class Teams(Served):
         self.assertEqual(refusal(bob.delete_access_key, AccessKeyId=self.key["access_key"]),
                          "NoSuchEntity")
         self.assertEqual(self.reader(key_of(bob.create_access_key()))(), DENIED)
+        desk = self.gateway.client(self.member("desk", allow("iam:CreateUser")), "iam")
+        self.assertEqual(refusal(desk.create_user, UserName="u", Tags=[dict(Key="a", Value="b")]), DENIED)
+        brief = nacre("s3", "key", "create", self.user, "--expires", "1h")
+        self.assertEqual(refusal(self.gateway.client(brief, "iam").create_access_key), DENIED)
         with open("all.json", "w") as file:
             file.write(policy(allow("*")))
         session = key_of(self.gateway.client(self.key, "sts").get_session_token())
@@ -110,6 +114,8 @@ class Teams(Served):
         self.assertEqual([self.reader(bob, "bob")(), self.reader(other, name)()], [DENIED, None])
         self.assertIsNone(self.reader(self.member(name), name)())
         self.assertEqual(self.reader(other, name)(), DENIED)
+        self.share(shared, shared | dict(Effect="Deny", Condition={"StringEquals": {"aws:username": name}}))
+        self.assertEqual(self.reader(other)(), DENIED)
 
     def test_a_grant_follows_its_user_and_does_not_pass_to_a_namesake(self):
         read, arn = self.reader(self.member("bob")), f"arn:aws:iam::{self.user}:user/bob"
@@ -153,6 +159,11 @@ class Teams(Served):
             self.assertEqual(refusal(own, **role | dict(RoleArn=typo)), DENIED)
         narrow = policy(allow("s3:PutObject"), allow("kms:Decrypt", "arn:aws:kms:*:*:key/*"))
         self.assertEqual(self.reader(key_of(assume(Policy=narrow, **role)))(), DENIED)
+        made = self.iam.create_policy(PolicyName="p", PolicyDocument=policy(allow("s3:Get*")))["Policy"]
+        read = self.reader(key_of(assume(PolicyArns=[{"arn": made["Arn"]}], **role)))
+        self.assertIsNone(read())
+        self.iam.create_policy_version(PolicyArn=made["Arn"], PolicyDocument=narrow, SetAsDefault=True)
+        self.assertEqual(read(), DENIED)
         read = self.reader(key_of(assume(**role)))
         self.assertIsNone(read())
         nacre("s3", "key", "rm", other["access_key"])
@@ -182,6 +193,13 @@ class Teams(Served):
             self.assertRaisesRegex(ClientError, reason, assume, WebIdentityToken=token, **role)
         read = self.reader(key_of(assume(WebIdentityToken=issuer.token(aud=["x", "s3"]), **role)))
         self.assertIsNone(read())
+        outside = dict(Effect="Deny", Condition={"StringLike": {"JWT:Email": "*@outside.test"}})
+        self.iam.put_role_policy(RoleName="r", PolicyName="p", PolicyDocument=policy(allow("*") | outside))
+        token = issuer.token(email="unverified@outside.test")
+        self.assertEqual(self.reader(key_of(assume(WebIdentityToken=token, **role)))(), DENIED)
+        trusted = self.iam.get_role(RoleName="r")["Role"]["AssumeRolePolicyDocument"]["Statement"][0]
+        self.iam.update_assume_role_policy(RoleName="r", PolicyDocument=policy(trusted, trusted | outside))
+        self.assertEqual(refusal(assume, WebIdentityToken=token, **role), DENIED)
         nacre("s3", "issuer", "rm", url)
         self.assertEqual(read(), "InvalidAccessKeyId")
 
@@ -195,6 +213,7 @@ class Teams(Served):
             (allow("s3:GetObject", self.arn), "does not apply"),
             (allow(["s3:List*", "s3:GetObject"], self.arn, Effect="Deny"), "does not apply"),
             (allow("kms:Decrypt", Effect="Deny"), "invalid action"),
+            (allow("iam:*", "arn:aws:iam::123456789012:user/a", Effect="Deny"), "not in this account"),
             (allow("s3:GetObjekt"), "invalid action"),
             (allow("s3:*", [f"{self.arn}/{n}" for n in range(400)]), "limit is 10240"),
         ]:

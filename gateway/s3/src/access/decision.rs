@@ -79,7 +79,9 @@ impl Asker {
         };
         let identity = &self.identity;
         let mut by_identity = identity.member.is_none();
-        for (name, policy) in identity.member.iter().flat_map(|member| member.policies.iter()) {
+        for (name, policy) in
+            identity.member.iter().flat_map(|it| &it.policies).flat_map(|it| it.iter())
+        {
             by_identity |= allows(name, policy.as_deref())?;
         }
         Ok(Rights {

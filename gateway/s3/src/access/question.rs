@@ -9,6 +9,7 @@ use crate::preconditions::date_ms;
 use crate::version::id;
 use nacre_bucket::BucketRecord;
 use nacre_index::{Field, NULL};
+use nacre_openid::Claims;
 use s3s::dto::CopySource;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -18,8 +19,10 @@ use time::format_description::well_known::Rfc3339;
 pub struct Context {
     /// By their keys in lower case.
     values: std::collections::BTreeMap<String, Vec<String>>,
+    /// The other spelling of `iam:PolicyARN`.
+    pub policy_alias: Option<String>,
     /// The ARN of a token's provider, in the place of a session's, and the token.
-    pub token: Option<([String; 2], std::rc::Rc<nacre_openid::Claims>)>,
+    pub token: Option<([String; 2], std::rc::Rc<Claims>)>,
 }
 
 impl Context {
@@ -39,12 +42,22 @@ impl Context {
         }
     }
 
+    /// The token, and the name of the claim that a condition key means. Keys ignore case.
+    fn claim(&self, key: &str) -> Option<(&Claims, String)> {
+        let ([_, provider], claims) = self.token.as_ref()?;
+        let after = |prefix: &str| {
+            let (start, rest) = key.split_at_checked(prefix.len())?;
+            rest.strip_prefix(':').filter(|_| start.eq_ignore_ascii_case(prefix))
+        };
+        let name = after(provider.split_once('/')?.1).or_else(|| after("jwt"))?;
+        let other = claims.0.keys().find(|own| own.eq_ignore_ascii_case(name));
+        Some((claims, other.filter(|_| !claims.0.contains_key(name)).map_or(name, |it| it).into()))
+    }
+
     fn values(&self, key: &str) -> Option<Vec<String>> {
         self.values.get(&key.to_lowercase()).cloned().or_else(|| {
-            let ([_, provider], claims) = self.token.as_ref()?;
-            let issuer = provider.split_once('/')?.1;
-            let name = key.strip_prefix(issuer).or(key.strip_prefix("jwt"))?.strip_prefix(':')?;
-            Some(match name {
+            let (claims, name) = self.claim(key)?;
+            Some(match &*name {
                 "aud" => claims.audiences(),
                 "app_id" | "oaud" => claims.values("aud"),
                 name => claims.values(name),
@@ -223,7 +236,9 @@ impl Facts for Question<'_> {
 
     fn aliases(&self, key: &str) -> Vec<String> {
         let key = key.to_lowercase();
-        if let Some((kind, name)) = key.split_once('/') {
+        if let Some((claims, name)) = self.context.and_then(|context| context.claim(&key)) {
+            return claims.unverified(&name);
+        } else if let Some((kind, name)) = key.split_once('/') {
             let tags = self.tags(kind).into_iter();
             let named = tags.filter(|tag| text(&tag.name).to_lowercase() == name);
             return named.map(|tag| text(&tag.value)).collect();
@@ -238,6 +253,11 @@ impl Facts for Question<'_> {
                 let own = self.asker.identity.member.iter().map(|member| member.long_arn.clone());
                 own.chain(of_account.into_iter().filter(|_| self.member().is_none())).collect()
             }
+            ("aws:username", Some(user)) if self.is_shadowed(user) => vec![user.into()],
+            ("iam:policyarn", _) => {
+                self.context.iter().flat_map(|it| it.policy_alias.clone()).collect()
+            }
+            ("jwt:email", _) => self.values(crate::auth::UNVERIFIED_EMAIL),
             ("s3:x-amz-copy-source", _) => self.copy_source(false).into_iter().collect(),
             _ => Vec::new(),
         }

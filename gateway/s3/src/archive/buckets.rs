@@ -101,7 +101,7 @@ impl Archive {
             let mut owned = bucket.clone();
             owned.record.owner.clone_from(&saved.owner);
             let known = crate::teams::Integrations::load(&self.store, None).await?;
-            let has_webhooks = events::rules(rules)?
+            let has_webhooks = events::parse(rules)?
                 .iter()
                 .all(|it| known.webhook(&it.webhook, &saved.owner).is_some());
             match name == bucket.name && has_webhooks {

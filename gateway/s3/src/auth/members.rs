@@ -20,12 +20,17 @@ use std::time::{Duration, Instant};
 
 /// The claims of a token that its session keeps for policies.
 pub const CLAIMS: [&str; 3] = ["jwt:sub", "jwt:email", "jwt:preferred_username"];
+/// A session keeps an unverified address under this name, which no condition can have.
+pub const UNVERIFIED_EMAIL: &str = "jwt:email?";
 /// The cache is emptied when its documents exceed this.
 const CACHED_BYTES_MAX: usize = 8 << 20;
 const ENTRY_BYTES: usize = 512;
 /// A worker stores the use of a key at most this often.
 const USE_PERIOD: Duration = Duration::from_secs(300);
 const USES_MAX: usize = 100_000;
+
+/// The policies of one holder, each with its name for messages.
+type Policies = Rc<[(String, Option<Rc<Policy>>)]>;
 
 /// A user, or a role in one session.
 #[derive(Clone)]
@@ -35,7 +40,8 @@ pub struct Member {
     pub arns: Vec<String>,
     /// Its own ARN with the account, where that has none. It only takes access away.
     pub long_arn: String,
-    pub policies: Rc<[(String, Option<Rc<Policy>>)]>,
+    /// Its own, and those of each of its groups.
+    pub policies: Vec<Policies>,
     /// By their condition keys in lower case.
     pub facts: BTreeMap<String, Vec<String>>,
 }
@@ -47,25 +53,29 @@ pub struct Loaded {
     read_at: Cell<Instant>,
     is_being_read: Cell<bool>,
     members: RefCell<HashMap<String, Rc<Member>>>,
+    of_holders: RefCell<HashMap<String, Policies>>,
     /// Its members share each policy, also if the general cache drops it.
     parsed: RefCell<HashMap<String, Option<Rc<Policy>>>>,
 }
 
 impl Loaded {
+    fn policies(&self, holder: &nacre_iam::Entity) -> Policies {
+        let (mut known, mut parsed) = (self.of_holders.borrow_mut(), self.parsed.borrow_mut());
+        let parse = |(name, text): (String, &str)| {
+            let read = || Policy::cached(text, Kind::Identity);
+            (name, parsed.entry(text.into()).or_insert_with(read).clone())
+        };
+        let all = || self.directory.policies(holder).into_iter().map(parse).collect();
+        known.entry(holder.id.clone()).or_insert_with(all).clone()
+    }
+
     pub fn member(&self, account: &str, id: &str) -> Option<Rc<Member>> {
         if let Some(known) = self.members.borrow().get(id) {
             return Some(known.clone());
         }
-        let (entity, mut parsed) = (self.directory.entities.get(id)?, self.parsed.borrow_mut());
-        let parse = |(name, text): (String, &str)| {
-            (
-                name,
-                parsed
-                    .entry(text.into())
-                    .or_insert_with(|| Policy::cached(text, Kind::Identity))
-                    .clone(),
-            )
-        };
+        let entity = self.directory.entities.get(id)?;
+        let holders =
+            [entity].into_iter().chain(self.directory.linked(entity, nacre_iam::Kind::Group));
         let tag = |(key, value): (&String, &String)| {
             (format!("aws:principaltag/{}", key.to_lowercase()), vec![value.clone()])
         };
@@ -76,7 +86,7 @@ impl Loaded {
             id: id.into(),
             arns: vec![entity.arn(account)],
             long_arn: entity.arn(account).replacen(":::", &format!("::{account}:"), 1),
-            policies: self.directory.policies(entity).into_iter().map(parse).collect(),
+            policies: holders.map(|it| self.policies(it)).collect(),
             facts: entity.tags.iter().map(tag).chain(own).collect(),
         };
         Some(self.members.borrow_mut().entry(id.into()).or_insert(member.into()).clone())
@@ -131,6 +141,7 @@ impl Directories {
             read_at: began.into(),
             is_being_read: false.into(),
             members: RefCell::default(),
+            of_holders: RefCell::default(),
             parsed: RefCell::default(),
         });
         let mut all = self.loaded.borrow_mut();

@@ -5,6 +5,7 @@ use crate::seal::{KeyPair, Seal, SealError};
 use base64_simd::URL_SAFE_NO_PAD;
 use s3s::S3Result;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// What a session token says.
@@ -17,6 +18,8 @@ pub struct Session {
     pub secret_key: String,
     pub until_ms: u64,
     pub policy: Option<String>,
+    /// The managed policies that limit it together with `policy`.
+    pub policy_ids: Vec<String>,
     pub role: Option<RoleSession>,
     /// It stands for its key in the console, and so may also use IAM.
     pub is_console: bool,
@@ -39,13 +42,26 @@ fn binding(access_key: &str) -> String {
 }
 
 impl Session {
+    /// The statements of its own policy and of the managed ones as they are now, unless one is gone.
+    pub fn whole_policy(&self, directory: &nacre_iam::Directory) -> Option<String> {
+        let mut all = Vec::new();
+        let managed = self.policy_ids.iter().map(|id| Some(directory.by_id(id)?.document()));
+        for text in managed.chain(self.policy.as_deref().map(Some)) {
+            match serde_json::from_str::<Value>(text?).ok()?["Statement"].take() {
+                Value::Array(some) => all.extend(some),
+                one => all.push(one),
+            }
+        }
+        Some(serde_json::json!({"Statement": all}).to_string())
+    }
+
     /// The token, which is valid only together with `access_key`.
     pub fn token(&self, seal: &Seal, access_key: &str) -> Result<String, SealError> {
         let policy = self.policy.as_deref().unwrap_or_default();
         let Session { parent_key, parent_created_ms, secret_key, until_ms, .. } = self;
         let text = format!("{parent_key} {parent_created_ms} {secret_key} {until_ms} {policy}");
         // Gateways of earlier releases can open only the first form.
-        let pair = match self.role.is_none() && !self.is_console {
+        let pair = match self.role.is_none() && !self.is_console && self.policy_ids.is_empty() {
             true => KeyPair { access_key: binding(access_key), secret_key: text },
             false => KeyPair {
                 access_key: format!("json:{access_key}"),

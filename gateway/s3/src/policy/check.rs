@@ -123,6 +123,27 @@ fn check_of_identity(statement: &Statement, is_of_key: bool) -> Parsed<()> {
     check_fit(statement, covered, "BUCKET", spare)
 }
 
+/// Refuses to withhold IAM's actions from resources of another account, where they never apply.
+fn check_account(statement: &Statement, account: &str) -> Parsed<()> {
+    let Statement { actions, resources, allows, .. } = statement;
+    if *allows != resources.negated
+        || actions.negated
+        || !actions.texts.iter().all(|it| is_of(it, "iam"))
+    {
+        return Ok(());
+    }
+    let mut own =
+        ["", "policy/", "role/", "oidc-provider/"].map(|it| nacre_iam::arn(account, it)).to_vec();
+    own.push("arn:aws:iam::aws:policy/".into());
+    let mut all = resources.patterns.iter().zip(&resources.texts);
+    match all.find(|(pattern, _)| !own.iter().any(|start| pattern.can_match_below(start))) {
+        Some((_, text)) => {
+            Err(format!("'{text}' is not in this account: begin it with {}", own[0]))
+        }
+        None => Ok(()),
+    }
+}
+
 /// Refuses resources outside `bucket`.
 fn check_of_bucket(statement: &Statement, bucket: &str) -> Parsed<()> {
     let (arn, below) = (format!("arn:aws:s3:::{bucket}"), format!("arn:aws:s3:::{bucket}/"));
@@ -211,7 +232,7 @@ impl Policy {
                 Policy::checked(text, Kind::Trust, &|statement| check_of_role(statement, account))?
             }
             false => Policy::checked(text, Kind::Identity, &|statement| {
-                check_of_identity(statement, false)
+                check_of_identity(statement, false).and_then(|()| check_account(statement, account))
             })?,
         };
         let mut seen = BTreeSet::new();

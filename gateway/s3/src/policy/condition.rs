@@ -258,11 +258,14 @@ impl Condition {
         }
         let values = facts.values(&self.key);
         // A tag whose name differs in case can take access away, but never grants it. So can
-        // the other ARNs of a user or role.
+        // the other ARNs of a user or role, an unverified address, and an ambiguous user name.
         let is_inverted = self.negated || self.presence == Some(false);
         let is_of_member =
             self.key.eq_ignore_ascii_case("aws:PrincipalArn") && !facts.arns().is_empty();
-        let aliases = match (self.key.contains('/') || is_of_member) && allows != is_inverted {
+        let name = self.key.rsplit(':').next().unwrap_or_default();
+        let is_doubtful = ["email", "username"].iter().any(|it| it.eq_ignore_ascii_case(name));
+        let only_denies = self.key.contains('/') || is_of_member || is_doubtful;
+        let aliases = match only_denies && allows != is_inverted {
             true => Vec::new(),
             false => facts.aliases(&self.key),
         };

@@ -59,14 +59,17 @@ impl Policy {
     }
 }
 
-fn replace(value: &mut Value, old: &str, new: &str) {
+fn replace(value: &mut Value, changes: &[(&str, String)]) {
     match value {
-        Value::String(given) if account_in(given) == account_in(old) => *given = new.into(),
-        Value::Array(all) => all.iter_mut().for_each(|it| replace(it, old, new)),
+        Value::String(given) => {
+            let change = changes.iter().find(|(old, _)| account_in(old) == account_in(given));
+            change.inspect(|(_, new)| given.clone_from(new));
+        }
+        Value::Array(all) => all.iter_mut().for_each(|it| replace(it, changes)),
         Value::Object(all) => {
             let leads_there = |name: &str| ["Statement", "Principal", "AWS"].contains(&name);
             let below = all.iter_mut().filter(|(name, _)| leads_there(name));
-            below.for_each(|(_, it)| replace(it, old, new));
+            below.for_each(|(_, it)| replace(it, changes));
         }
         _ => {}
     }
@@ -76,7 +79,7 @@ impl Inner {
     /// The policy as it was sent, with the ID of a deleted principal and the new ARN of a renamed one.
     /// Terraform sees by this that it must store the policy again.
     pub async fn shown_policy(&self, stored: &str) -> S3Result<String> {
-        let ((text, pins), mut changed) = (split(stored), None);
+        let ((text, pins), mut changes) = (split(stored), Vec::new());
         for (arn, id) in pins {
             let account = account_in(arn).unwrap_or_default().0;
             let present = match self.directory(account).await?.directory.by_id(id) {
@@ -84,11 +87,13 @@ impl Inner {
                 Some(_) => continue,
                 None => id.into(),
             };
-            if present != arn {
-                let parse = || serde_json::from_str(text).unwrap_or_default();
-                replace(changed.get_or_insert_with(parse), arn, &present);
-            }
+            changes.extend((present != arn).then_some((arn, present)));
         }
-        Ok(changed.map_or(text.into(), |policy| policy.to_string()))
+        if changes.is_empty() {
+            return Ok(text.into());
+        }
+        let mut policy = serde_json::from_str(text).unwrap_or_default();
+        replace(&mut policy, &changes);
+        Ok(policy.to_string())
     }
 }

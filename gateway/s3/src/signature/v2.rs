@@ -12,15 +12,17 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc2822;
 
 /// The parameters of supported operations that clients sign, besides `response-*`.
-const SIGNED: [&str; 15] = [
+const SIGNED: [&str; 18] = [
     "acl",
     "cors",
     "delete",
     "lifecycle",
     "location",
+    "notification",
     "object-lock",
     "partNumber",
     "policy",
+    "replication",
     "tagging",
     "torrent",
     "uploadId",
@@ -28,16 +30,7 @@ const SIGNED: [&str; 15] = [
     "versionId",
     "versioning",
     "versions",
-];
-/// Parameters that select an operation and that clients do not sign.
-const UNSIGNED_SELECTORS: [&str; 7] = [
-    "attributes",
-    "encryption",
-    "legal-hold",
-    "ownershipControls",
-    "policyStatus",
-    "publicAccessBlock",
-    "retention",
+    "website",
 ];
 
 /// What a request says about its signature.
@@ -51,7 +44,11 @@ pub struct Claim {
 impl Claim {
     /// Checks all that needs no secret.
     pub fn of(parts: &Parts, target: &Target, authorization: Option<&str>) -> S3Result<Claim> {
-        if let Some(name) = UNSIGNED_SELECTORS.iter().find(|name| target.value(name).is_some()) {
+        // Otherwise a link could be turned into another operation. Both listings have the same right.
+        let mut unsigned = crate::operations::selectors().filter(|name| {
+            !SIGNED.contains(name) && *name != "list-type" && !name.starts_with("x-")
+        });
+        if let Some(name) = unsigned.find(|name| target.value(name).is_some()) {
             return Err(s3_error!(
                 AccessDenied,
                 "Signature Version 2 does not cover {name}: use version 4"

@@ -3,6 +3,7 @@
 use super::{open, open_or_make};
 use anyhow::{Context as _, Result, ensure};
 use clap::Subcommand;
+use nacre_bucket::Store;
 use nacre_client::Cluster;
 use nacre_console::{Context, output};
 use nacre_iam::issuer_name;
@@ -102,25 +103,43 @@ fn arn(name: &str) -> String {
     format!("arn:aws:sqs:::{name}")
 }
 
+async fn add_webhook(store: &Store, name: &str, hook: Webhook) -> Result<()> {
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
+    ensure!(
+        (1..=64).contains(&name.len()) && name.chars().all(is_legal),
+        "a webhook's name must be 1 to 64 letters, digits, '-' or '_'"
+    );
+    let is_header = |text: &String| http::HeaderValue::from_str(text).is_ok();
+    ensure!(hook.authorization.iter().all(is_header), "the token must be one line of text");
+    nacre_http_client::Client::new(&server(&hook.url)?, hook.ca_pem.as_deref())?;
+    for account in &hook.accounts {
+        ensure!(store.has_user(account).await?, "there is no account '{account}'");
+    }
+    let before = Integrations::load(store, None).await?.webhooks.remove(name);
+    for account in before.unwrap_or_default().accounts {
+        ensure!(
+            hook.accounts.contains(&account) || !store.has_user(&account).await?,
+            "this would drop the events of '{account}': add --user {account}, or remove the \
+             webhook first"
+        );
+    }
+    let add = |all: &mut Integrations| {
+        all.webhooks.insert(name.into(), hook.clone()).as_ref() != Some(&hook)
+    };
+    Ok(Integrations::update(store, &add).await.map(drop)?)
+}
+
 impl WebhookCommand {
     pub fn run(self, context: &Context, pool: &str) -> Result<()> {
         context.with_cluster(async |cluster: Cluster| {
             let store = open(&cluster, pool).await?;
             match self {
                 WebhookCommand::Add { name, url, user, token_file, ca_file, batch } => {
-                    let is_legal = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
-                    ensure!((1..=64).contains(&name.len()) && name.chars().all(is_legal), "a webhook's name must be 1 to 64 letters, digits, '-' or '_'");
-                    for account in &user {
-                        ensure!(store.has_user(account).await?, "there is no account '{account}'");
-                    }
-                    let authorization = read(token_file)?.map(|it| if it.contains(' ') { it } else { format!("Bearer {it}") });
-                    ensure!(authorization.iter().all(|it| http::HeaderValue::from_str(it).is_ok()), "the token must be one line of text");
-                    let hook = Webhook { url, authorization, ca_pem: read(ca_file)?, accounts: user, batch: batch.into() };
-                    nacre_http_client::Client::new(&server(&hook.url)?, hook.ca_pem.as_deref())?;
-                    let mut before = Integrations::load(&store, None).await?.webhooks.remove(&name).unwrap_or_default().accounts;
-                    before.retain(|account| !hook.accounts.contains(account));
-                    ensure!(before.is_empty(), "this would drop the events of {}: add --user for each, or remove the webhook first", before.join(", "));
-                    Integrations::update(&store, &|all| all.webhooks.insert(name.clone(), hook.clone()).as_ref() != Some(&hook)).await?;
+                    let whole = |it: String| if it.contains(' ') { it } else { format!("Bearer {it}") };
+                    let (authorization, ca_pem) = (read(token_file)?.map(whole), read(ca_file)?);
+                    let (accounts, batch) = (user, batch.into());
+                    let hook = Webhook { url, authorization, ca_pem, accounts, batch };
+                    add_webhook(&store, &name, hook).await?;
                     output::print(context.format, &json!({"arn": arn(&name)}), |_| arn(&name));
                 }
                 WebhookCommand::Ls => {

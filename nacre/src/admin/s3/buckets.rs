@@ -77,10 +77,6 @@ impl BucketCommand {
                          --keep-policy"
                     );
                     bucket.set_owner(&user).await?;
-                    // The former owner may have subscribed again just before the change.
-                    if bucket.read_events().await?.is_some_and(|it| it.subscription.owner != user) {
-                        bucket.subscribe(0, "").await?;
-                    }
                 }
                 BucketCommand::Rm { bucket } => {
                     let _progress = progress::waiting("removing the bucket");

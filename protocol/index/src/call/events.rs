@@ -27,9 +27,15 @@ pub struct Event {
     /// The account that deleted the version, or else its owner.
     #[prost(string, tag = "8")]
     pub account: String,
-    /// The destinations that have it, while others do not.
+    /// What its readers have noted, such as the destinations that have it.
     #[prost(fixed64, repeated, tag = "9")]
-    pub delivered: Vec<u64>,
+    pub marks: Vec<u64>,
+    /// The generation of the subscription that has recorded it.
+    #[prost(uint64, tag = "10")]
+    pub generation: u64,
+    /// In a receipt, the marks with which the event is removed.
+    #[prost(fixed64, repeated, tag = "11")]
+    pub wanted: Vec<u64>,
 }
 
 impl Event {
@@ -45,8 +51,9 @@ impl Event {
     pub const UNTAGGED: u32 = 1 << 9;
 
     /// What [`super::SettleEvents`] needs of it.
-    pub fn receipt(&self, delivered: Vec<u64>) -> Event {
-        Event { key: self.key.clone(), sequence: self.sequence, delivered, ..Event::default() }
+    pub fn receipt(&self, mark: Option<u64>, wanted: Vec<u64>) -> Event {
+        let (key, marks) = (self.key.clone(), Vec::from_iter(mark));
+        Event { key, sequence: self.sequence, marks, wanted, ..Event::default() }
     }
 }
 
@@ -63,7 +70,7 @@ pub struct EventPage {
     /// Where the next range begins. It is empty in the last.
     #[prost(bytes = "bytes", tag = "3")]
     pub high: Bytes,
-    /// The newest subscription that the range knows.
+    /// The newest generation of the subscription that the range knows.
     #[prost(uint64, tag = "4")]
     pub subscription: u64,
 }

@@ -184,8 +184,8 @@ log_calls! {
         #[prost(uint32, tag = "3")] kinds: u32,
         #[prost(uint64, tag = "4")] subscription: u64,
     }
-    /// Removes events, or stores their `delivered` if that is not empty. Events outside the range
-    /// of the first one stay as they are.
+    /// Adds the receipts' marks to their events, and removes each that has all wanted ones. Events
+    /// outside the range of the first one stay as they are.
     SettleEvents = "10" in amend -> Done {
         #[prost(message, repeated, tag = "1")] events: Vec<Event>,
     }

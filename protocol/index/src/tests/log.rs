@@ -159,7 +159,10 @@ fn events_outlast_their_versions_and_an_old_subscription_changes_nothing() {
     let events = range.ok(ReadEvents::new(Bytes::new(), 0)).events;
     let kinds = Vec::from_iter(events.iter().map(|event| (event.kind, event.size)));
     assert_eq!(kinds, [(Event::PUT, 1), (Event::PUT, 2), (Event::DELETED, 2)]);
-    range.ok(SettleEvents::new(vec![events[0].receipt(vec![]), events[1].receipt(vec![7])]));
+    assert!(events.iter().all(|event| event.generation == 2));
+    let receipt = |at: usize, mark| events[at].receipt(Some(mark), vec![7, 8]);
+    range.ok(SettleEvents::new(vec![receipt(0, 7), receipt(1, 7)]));
+    range.ok(SettleEvents::new(vec![receipt(0, 8), receipt(1, 7)]));
     let left = range.ok(ReadEvents::new(Bytes::new(), 0)).events;
-    assert_eq!(left, [Event { delivered: vec![7], ..events[1].clone() }, events[2].clone()]);
+    assert_eq!(left, [Event { marks: vec![7], ..events[1].clone() }, events[2].clone()]);
 }

@@ -44,7 +44,9 @@ pub async fn deliver(store: &Store, history: &Shared, number: usize, is_last: bo
         for Event { key, sequence, .. } in &events {
             history.borrow_mut().events.read.entry(key.clone()).or_default().insert(*sequence);
         }
-        reader.settle(&Vec::from_iter(events.iter().map(|it| it.receipt(Vec::new())))).await?;
+        reader
+            .settle(&Vec::from_iter(events.iter().map(|it| it.receipt(None, Vec::new()))))
+            .await?;
     }
     Ok(())
 }
