@@ -267,6 +267,8 @@ fn statement(value: &Value, kind: Kind) -> Parsed<Statement> {
             (Some(value), true) => principals(value, kind)?,
             (None, false) => vec![Principal::Everybody],
             (None, true) => return Err("each Statement requires a Principal".into()),
+            // Ceph accepts it, and it can only mean the policy's holder.
+            (Some(value), false) if allows && value == "*" => vec![Principal::Everybody],
             (Some(_), false) => {
                 return Err(
                     "the policy of an access key, session, user, group or role has no Principal"

@@ -106,7 +106,11 @@ impl Inner {
             parameters.finish().map_err(of_iam)?;
             let id =
                 identity.member.as_ref().map_or(account, |member| &member.facts["aws:userid"][0]);
-            return Ok(json!({"Arn": identity.arn(), "UserId": id, "Account": account}));
+            // Programs of an account without roles may rely on the ARN of earlier releases.
+            let is_root =
+                identity.member.is_none() && self.directory(account).await?.directory.has_had_roles;
+            let arn = if is_root { nacre_iam::arn(account, "root") } else { identity.arn() };
+            return Ok(json!({"Arn": arn, "UserId": id, "Account": account}));
         }
         if identity.session.is_some() {
             return Err(s3_error!(

@@ -61,8 +61,8 @@ fn check(site: &WebsiteConfiguration) -> S3Result<()> {
             redirect
                 .http_redirect_code
                 .iter()
-                .all(|code| matches!(code.parse(), Ok(301..=303 | 307 | 308))),
-            "HttpRedirectCode must be 301, 302, 303, 307 or 308",
+                .all(|code| matches!(code.parse(), Ok(301..=305 | 307 | 308))),
+            "HttpRedirectCode must be from 301 to 305, 307 or 308",
         )?;
         let mut codes = condition.iter().flat_map(|it| &it.http_error_code_returned_equals);
         require(

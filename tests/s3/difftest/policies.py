@@ -1,6 +1,8 @@
 """See tests/s3/policies. It avoids these ways in which MinIO differs from AWS's documentation:
 
-- MinIO applies a bucket's policy only to unsigned requests, and has no NotResource.
+- MinIO applies a bucket's policy only to unsigned requests, and has no NotResource. Only the
+  policies of its users and groups can have NotAction.
+- It has no ACLs, and so no objects of other owners.
 - It takes BUCKET/* to include the bucket, so a statement here is about buckets or about objects.
 """
 import collections
@@ -34,7 +36,8 @@ OF_LISTINGS = [
 ]
 
 
-def statement(rng, is_of_bucket):
+def statement(rng, kind):
+    is_of_bucket = kind == "bucket"
     made, kinds = {"Effect": rng.choice(["Allow", "Allow", "Allow", "Deny"])}, CONDITIONS
     if rng.random() < 0.25:
         made.update(Action=["s3:ListBucket"], Resource=[ARN])
@@ -42,7 +45,7 @@ def statement(rng, is_of_bucket):
     else:
         patterns = PATTERNS + ["${aws:username}/*"] * (not is_of_bucket)
         made["Resource"] = sorted({f"{ARN}/{one}" for one in rng.sample(patterns, 2)})
-        if rng.random() < 0.15 and not is_of_bucket:
+        if rng.random() < 0.15 and kind in ("user", "group"):
             made["NotAction"] = ["s3:ListBucket", rng.choice(ACTIONS)]
         else:
             made["Action"] = rng.sample(ACTIONS + ["s3:GetObject*"], rng.randint(1, 3))
@@ -52,9 +55,17 @@ def statement(rng, is_of_bucket):
     return made | {"Principal": {"AWS": ["*"]}} if is_of_bucket else made
 
 
-def policy(rng, is_of_bucket=False):
-    statements = [statement(rng, is_of_bucket) for _ in range(rng.randint(2, 4))]
+def policy(rng, kind):
+    statements = [statement(rng, kind) for _ in range(rng.randint(2, 4))]
     return json.dumps({"Version": "2012-10-17", "Statement": statements})
+
+
+def request(rng):
+    key = rng.choice(KEYS)
+    listing = f"?max-keys={rng.choice([1, 5, 10])}&prefix={key.split('/')[0]}"
+    kinds = [("GET", f"/{key}"), ("PUT", f"/{key}"), ("GET", listing), ("DELETE", f"/{key}"),
+             ("GET", f"/{key}?tagging=")]
+    return *rng.choice(kinds), rng.choice(["one", "One", "two"])
 
 
 def client(port, service, key=(None, None)):
@@ -87,12 +98,12 @@ def main(own, seeds):
     roots, tokens = ({port: client(port, *how(port)) for port in ports}
                      for how in (lambda _: ["s3"], lambda port: ["sts", users[port]]))
     for root in roots.values():
-        root.create_bucket(Bucket="data")
+        root.create_bucket(Bucket="data", ObjectOwnership="BucketOwnerEnforced")
         for key in KEYS:
             root.put_object(Bucket="data", Key=key)
     for seed in range(seeds):
         rng, keys = random.Random(seed), {}
-        texts = dict(user=policy(rng), group=policy(rng), session=policy(rng), bucket=policy(rng, True))
+        texts = {kind: policy(rng, kind) for kind in ("user", "group", "session", "bucket")}
         iam.put_user_policy(UserName="bob", PolicyName="p", PolicyDocument=texts["user"])
         iam.put_group_policy(GroupName="staff", PolicyName="p", PolicyDocument=texts["group"])
         for kind, name in ("user", "bob"), ("group", "staff"):
@@ -107,20 +118,18 @@ def main(own, seeds):
             session = [made[name] for name in ("AccessKeyId", "SecretAccessKey", "SessionToken")]
             keys[port] = dict(bucket=None, user=users[port], session=session)
         for sender, count in ("bucket", 12), ("user", 16), ("session", 12):
-            for _ in range(count):
-                key, agent = rng.choice(KEYS), rng.choice(["one", "One", "two"])
-                listing = f"?max-keys={rng.choice([1, 5, 10])}&prefix={key.split('/')[0]}"
-                method, path = rng.choice([("GET", f"/{key}"), ("PUT", f"/{key}"), ("GET", listing),
-                                           ("DELETE", f"/{key}"), ("GET", f"/{key}?tagging=")])
+            # Deletes come last, because the bucket's policy can keep its owner from restoring a key.
+            asked = sorted((request(rng) for _ in range(count)), key=lambda it: it[0] == "DELETE")
+            for method, path, agent in asked:
                 both = [is_allowed(port, keys[port][sender], method, f"/data{path}", agent)
                         for port in ports]
                 counts["differ" if both[0] != both[1] else "allowed" if both[0] else "denied"] += 1
                 if both[0] != both[1]:
                     print(seed, sender, method, path, agent, both, texts)
-                for root in roots.values() if method == "DELETE" and any(both) else ():
-                    root.put_object(Bucket="data", Key=key)
             for root in roots.values():
                 root.delete_bucket_policy(Bucket="data")
+                for path in {path for method, path, _ in asked if method == "DELETE"}:
+                    root.put_object(Bucket="data", Key=path[1:])
     print(dict(counts))
     return counts["differ"] > 0
 

@@ -6,6 +6,7 @@ use super::pattern::Pattern;
 use super::unique::check_unique;
 use super::{Kind, Matches, Parsed, Policy, Principal, Statement, is_foreign, is_of};
 use crate::access::Action;
+use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// Of the policy of an access key.
@@ -196,7 +197,14 @@ pub fn check_key_policy(text: &str) -> Result<(), String> {
     if text.len() > KEY_POLICY_BYTES_MAX {
         return Err(format!("the policy has {} bytes; the limit is 8 KiB", text.len()));
     }
-    Policy::checked(text, Kind::Identity, &|statement| check_of_identity(statement, true)).map(drop)
+    Policy::checked(text, Kind::Identity, &|statement| check_of_identity(statement, true))?;
+    // Gateways of earlier releases read these policies too.
+    let all = serde_json::from_str::<Value>(text).unwrap_or_default()["Statement"].take();
+    let mut all = all.as_array().map_or(std::slice::from_ref(&all), |all| all).iter();
+    match all.any(|statement| statement.get("Principal").is_some()) {
+        true => Err("the policy of an access key or a session has no Principal".into()),
+        false => Ok(()),
+    }
 }
 
 impl Statement {

@@ -264,6 +264,6 @@ fn a_key_policy_that_denies_nothing_is_refused_unless_it_is_stored() {
                 "Resource": "arn:aws:s3:::{resource}"}}}}"#
         );
         assert_eq!(check_key_policy(&text).is_ok(), is_accepted, "{text}");
-        assert!(Policy::parse_of_key(&text).is_ok(), "{text}");
+        assert!(Policy::cached(&text, Kind::Identity).is_some(), "{text}");
     }
 }
