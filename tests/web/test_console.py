@@ -182,6 +182,9 @@ class Console(ClusterTest):
         headers = urlopen(Request(f"{self.url}pages/page", headers=bearer)).headers
         self.assertEqual(headers["Content-Disposition"], "attachment")
         self.assertIn("sandbox", headers["Content-Security-Policy"])
+        self.click("pages/"), self.click("Delete", "//tr[contains(., '../')]"), self.fill("word", "delete\n")
+        wait_for("the folder to go", lambda: len(self.s3.list_objects(Bucket="pages")["Contents"]) == 1)
+        self.assertEqual(self.s3.get_object(Bucket="pages", Key="page")["Body"].read(), b"x")
 
     def test_settings_and_keys_are_edited(self):
         self.s3.create_bucket(Bucket="rules")

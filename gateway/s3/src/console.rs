@@ -165,8 +165,11 @@ impl Inner {
         seconds: u64,
     ) -> S3Result<Value> {
         let (until_ms, is_role) = (self.now_ms() + seconds * 1000, session.role.is_some());
+        let key = session.parent_key.clone();
         let bearer = self.issue(Session { until_ms, ..session }).await?.join(".");
-        Ok(json!({"bearer": bearer, "account": account, "name": name, "isRole": is_role}))
+        Ok(
+            json!({"bearer": bearer, "account": account, "name": name, "isRole": is_role, "key": key}),
+        )
     }
 
     /// A session for each role that trusts the user who has signed in.
@@ -193,7 +196,7 @@ impl Inner {
                 Some((
                     role,
                     Assumption { account, loaded, role, session_name }
-                        .admit_token(asker, &provider.issuer, &claims)
+                        .admit_token(asker, issuer, &claims)
                         .ok()?,
                 ))
             };

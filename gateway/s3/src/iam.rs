@@ -5,9 +5,9 @@ use crate::access::{Asker, Context, Question};
 use crate::error::{internal, of_iam, to_s3};
 use crate::gateway::Inner;
 use crate::policy::Policy;
-use crate::teams::{self, DOCUMENT_BYTES_MAX, Integrations, KEY_MARK, Stored};
+use crate::teams::{self, Integrations, KEY_MARK, Stored};
 use nacre_bucket::Error;
-use nacre_iam::{Call, Directory, Host, Key, Kind, Parameters, Tags};
+use nacre_iam::{Call, DOCUMENT_BYTES_MAX, Directory, Host, Key, Kind, Parameters, Tags};
 use s3s::{S3Result, s3_error};
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
@@ -68,8 +68,8 @@ impl Host for Caller<'_> {
         Ok(())
     }
 
-    fn has_issuer(&self, name: &str) -> bool {
-        self.integrations.issuers.contains_key(name)
+    fn audiences(&self, issuer: &str) -> Option<&[String]> {
+        Some(self.integrations.issuers.get(issuer)?.client_id.as_slice())
     }
 }
 

@@ -295,6 +295,11 @@ pub fn selectors() -> impl Iterator<Item = &'static str> {
     ALL.iter().flat_map(|operation| operation.selectors).copied()
 }
 
+/// The action that an operation such as `HeadObject` needs.
+pub fn action_of(name: &str) -> Option<Action> {
+    ALL.iter().find(|operation| operation.name == name).map(|operation| operation.action)
+}
+
 /// The simplest operation that needs an action.
 pub fn plainest(action: Action) -> &'static Operation {
     ALL.iter()

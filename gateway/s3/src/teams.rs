@@ -9,7 +9,7 @@ use crate::{KeyPair, Seal, SealError};
 use bytes::Bytes;
 use nacre_bucket::{Error, Result, Store};
 use nacre_client::{ErrorCode, Object, ObjectRequest, OpError, if_found};
-use nacre_iam::Directory;
+use nacre_iam::{DOCUMENT_BYTES_MAX, Directory};
 use nacre_openid::Issuer;
 use nacre_types::{EVersion, Feature};
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,6 @@ use std::time::Duration;
 /// releases cannot read such a policy, and deny everything.
 pub const KEY_MARK: &str = "@";
 pub(crate) const CACHED_FOR: Duration = Duration::from_millis(100);
-pub(crate) const DOCUMENT_BYTES_MAX: usize = 2 << 20;
 /// The object's name. No access key has a colon, so it also binds the sealed content.
 pub const INTEGRATIONS: &str = "pool:integrations";
 
@@ -153,6 +152,13 @@ impl Integrations {
 
     pub async fn load(store: &Store, seal: Option<&Seal>) -> Result<Integrations> {
         Integrations::open(store, &Stored::read(store.meta_object(INTEGRATIONS)).await?, seal).await
+    }
+
+    /// It differs after each change.
+    pub async fn version(store: &Store) -> Result<Option<EVersion>> {
+        let found =
+            if_found(store.meta_object(INTEGRATIONS).run(ObjectRequest::new().stat()).await)?;
+        Ok(found.map(|it| it.version()))
     }
 
     /// Stores them with the newest seal, unless `edit` returns `false`. Returns what that does.

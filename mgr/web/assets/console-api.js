@@ -1,7 +1,7 @@
 // @ts-check
 // The console's session, and its requests to S3 and IAM.
 
-/** @typedef {{bearer: string, account: string, name: string, isRole: boolean}} Session */
+/** @typedef {{bearer: string, account: string, name: string, isRole: boolean, key: string}} Session */
 /** @typedef {Record<string, string>} Values */
 /**
  * @typedef {object} Options

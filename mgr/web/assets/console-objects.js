@@ -54,6 +54,21 @@ function deleteButton(bucket, key, versionId = undefined) {
   }, "small danger");
 }
 
+/** @type {(bucket: string, prefix: string) => HTMLElement} */
+function deleteFolderButton(bucket, prefix) {
+  return button("Delete", async () => {
+    const warning = "Everything in it is deleted, and can be restored only if the bucket keeps versions.";
+    const chosen = await ask(`Delete ${prefix}?`, "Delete", warning, field("Type delete", { name: "word", required: true, pattern: "delete" }));
+    for (let marker = chosen && ""; marker !== null;) {
+      const reply = await s3("GET", bucket, { query: { ...PAGE, delimiter: "", prefix, marker } });
+      const keys = all(reply, "Contents").map((item) => decoded(item, "Key"));
+      await Promise.all(keys.map((key) => s3("DELETE", `${bucket}/${key}`)));
+      marker = keys.pop() ?? null;
+    }
+    reload();
+  }, "small danger");
+}
+
 /**
  * An old version is copied, so that the later ones stay. The newest delete marker is removed.
  * @type {(bucket: string, key: string, item: Element) => HTMLElement}
@@ -99,7 +114,7 @@ export async function folder(place) {
   const row = (item) => {
     const key = decoded(item, "Key, Prefix");
     const name = key.slice(prefix.length) || "(this folder)";
-    if (item.tagName === "CommonPrefixes") return [link(name, { bucket, prefix: key, deleted }), "", "", ""];
+    if (item.tagName === "CommonPrefixes") return [link(name, { bucket, prefix: key, deleted }), "", "", deleteFolderButton(bucket, key)];
     const buttons = item.tagName === "DeleteMarker" ? [restoreButton(bucket, key, item)] : [...readButtons(bucket, key), deleteButton(bucket, key)];
     return [link(name, { bucket, key }), ...facts(item), box("", ...buttons)];
   };
@@ -140,6 +155,6 @@ export async function object(place) {
   const versions = await list(place, key, true).then(([items, more]) => {
     const rows = items.filter((item) => decoded(item, "Key") === key).map(row);
     return [table(["Version", "Size", "Modified", "Actions"], rows, "The object does not exist."), more];
-  }, (error) => [box("notice bad", error.message)]);
+  }, (error) => [box("notice bad", error.message), head ? box("", ...readButtons(bucket, key), deleteButton(bucket, key)) : ""]);
   return [box("heading", trail(bucket, key)), head ? box("card", h("pre", {}, details.join("\n"))) : "", ...versions];
 }

@@ -82,9 +82,10 @@ export async function keys({ user = "" }) {
   const row = async (item) => {
     const [AccessKeyId, isActive] = [text(item, "AccessKeyId"), text(item, "Status") === "Active"];
     const used = await iam("GetAccessKeyLastUsed", { AccessKeyId }).catch(() => null);
+    const warning = AccessKeyId === session?.key ? box("notice bad", "You are signed in with this key. Without another one, you lose access.") : "";
     /** @type {(verb: string, action: string, values?: Values) => HTMLElement} */
     const change = (verb, action, values) => button(verb, async () => {
-      const isConfirmed = await ask(`${verb} ${AccessKeyId}?`, verb, "This also applies to its sessions and links.");
+      const isConfirmed = await ask(`${verb} ${AccessKeyId}?`, verb, "This also applies to its sessions and links.", warning);
       if (isConfirmed) await iam(action, { ...whose, AccessKeyId, ...values }).then(reload);
     }, "small");
     const toggle = change(isActive ? "Deactivate" : "Activate", "UpdateAccessKey", { Status: isActive ? "Inactive" : "Active" });

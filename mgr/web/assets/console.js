@@ -8,6 +8,8 @@ import { ask, box, button, field, form, h, link, notice, report, table, time } f
 
 /** @typedef {import("./console-api.js").Session} Session */
 
+const BUCKET = /^[a-z\d][a-z\d.-]*$/;
+
 /** @type {(width: number) => HTMLElement} */
 const icon = (width) => h("img", { src: "_console/icon.svg", alt: "", width });
 
@@ -57,7 +59,8 @@ async function buckets() {
     return table(["Bucket", "Created"], rows, "This account has no buckets.");
   }, (error) => (error.code === "AccessDenied" ? box("notice unknown", "You may not list the buckets. Open one by its name.") : Promise.reject(error)));
   const open = form("search", ({ path }) => {
-    const [bucket, ...rest] = path.replace(/\/?$/, "/").split("/");
+    const [bucket, ...rest] = path.trim().replace(/^s3:\/\//, "").replace(/\/?$/, "/").split("/");
+    if (!BUCKET.test(bucket)) throw new Error(`${bucket} is not the name of a bucket.`);
     link("", { bucket, prefix: rest.join("/") }).click();
   }, h("input", { name: "path", required: true, placeholder: "BUCKET or BUCKET/FOLDER", ariaLabel: "Bucket to open" }), h("button", {}, "Open"));
   return [box("heading", h("h1", {}, "Buckets"), button("Create bucket", create, "primary")), box("toolbar", open), listing];
@@ -74,7 +77,7 @@ function start(user) {
   );
   const page = () => {
     const { page, bucket, key } = place();
-    if (!bucket || !/^[a-z\d][a-z\d.-]*$/.test(bucket)) return page === "keys" ? keys : buckets;
+    if (!bucket || !BUCKET.test(bucket)) return page === "keys" ? keys : buckets;
     return page ? settings : key ? object : folder;
   };
   let latest = 0;

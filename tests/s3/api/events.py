@@ -5,6 +5,7 @@ import threading
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import unquote_plus
@@ -37,8 +38,9 @@ class Receiver(ThreadingHTTPServer):
         threading.Thread(target=self.serve_forever, daemon=True).start()
         Path("token").write_text(self.token + "\n")
         self.name, url = unique("hook"), f"http://127.0.0.1:{self.server_port}/"
-        added = nacre("s3", "webhook", "add", self.name, url, "--user", user, "--token-file", "token")
-        self.rule = dict(QueueArn=added["arn"], Events=ALL)
+        self.add = partial(nacre, "s3", "webhook", "add", self.name, url, "--user", user,
+                           "--token-file", "token")
+        self.rule = dict(QueueArn=self.add()["arn"], Events=ALL)
 
     def events(self):
         """In the order of their first arrival."""
@@ -94,6 +96,15 @@ class Events(Served):
         wait_for("the others", lambda: len(first.events() + second.events()) == 3)
         self.assertEqual([sorted(dict(one.events())) for one in (first, second, third)],
                          [["a", "c"], ["b"], ["d"]])
+
+    def test_a_webhook_that_is_added_again_gets_the_next_event(self):
+        receiver = Receiver(self.user)
+        self.ask("put_bucket_notification_configuration", **rules(receiver.rule))
+        nacre("s3", "webhook", "rm", receiver.name)
+        time.sleep(3)
+        receiver.add()
+        self.put("k")
+        wait_for("its event", receiver.events)
 
     def test_only_an_administrator_chooses_destinations(self):
         own, foreign = Receiver(self.user).rule, Receiver(new_account()["user"]).rule

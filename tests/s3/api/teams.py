@@ -141,6 +141,9 @@ class Teams(Served):
         for status, code in ("Inactive", "InvalidAccessKeyId"), ("Active", None):
             self.iam.update_access_key(Status=status, **named)
             self.assertEqual(read(), code)
+        for is_active, code in ("false", "InvalidAccessKeyId"), ("true", None):
+            nacre("s3", "key", "set", key["access_key"], "--active", is_active)
+            self.assertEqual(read(), code)
         nacre("s3", "key", "set", key["access_key"], "--expires", "0s")
         self.assertEqual(read(), "InvalidAccessKeyId")
         self.iam.delete_access_key(**named)
@@ -175,7 +178,7 @@ class Teams(Served):
         create = self.iam.create_open_id_connect_provider
         self.assertEqual(refusal(create, **provider), "InvalidInput")
         self.assertIn("no RSA", fails("s3", "issuer", "add", url, "--jwks-file", self.empty()))
-        nacre("s3", "issuer", "add", url, "--jwks-file", issuer.jwks)
+        nacre("s3", "issuer", "add", url, "--jwks-file", issuer.jwks, "--client-id", "s3")
         role = self.role(trust({"Federated": create(**provider)["OpenIDConnectProviderArn"]}, action,
                                Condition={"StringEquals": {"cluster.test:sub": "app"}}))
         assume = self.gateway.client(self.key, "sts").assume_role_with_web_identity
@@ -200,6 +203,9 @@ class Teams(Served):
         trusted = self.iam.get_role(RoleName="r")["Role"]["AssumeRolePolicyDocument"]["Statement"][0]
         self.iam.update_assume_role_policy(RoleName="r", PolicyDocument=policy(trusted, trusted | outside))
         self.assertEqual(refusal(assume, WebIdentityToken=token, **role), DENIED)
+        self.iam.remove_client_id_from_open_id_connect_provider(
+            OpenIDConnectProviderArn=trusted["Principal"]["Federated"], ClientID="s3")
+        self.assertEqual(refusal(assume, WebIdentityToken=issuer.token(), **role), "InvalidIdentityToken")
         nacre("s3", "issuer", "rm", url)
         self.assertEqual(read(), "InvalidAccessKeyId")
 

@@ -30,6 +30,7 @@ pub async fn explain(store: Store, request: Request) -> anyhow::Result<(bool, Ve
     let failed = |error| anyhow!(message(error));
     let name = format!("s3:{}", request.action.trim_start_matches("s3:"));
     let action = Action::ALL.iter().copied().find(|it| it.name().eq_ignore_ascii_case(&name));
+    let action = action.or_else(|| crate::operations::action_of(&request.action));
     let action = action.with_context(|| format!("{name} is not an action such as s3:GetObject"))?;
     let (config, seal) = (Config::default(), Seal::open(store.pool()).await?);
     let state = SharedState::new(&config, None, Transport::default());
@@ -38,13 +39,16 @@ pub async fn explain(store: Store, request: Request) -> anyhow::Result<(bool, Ve
     if let Some(key) = &request.access_key {
         identity = gateway.credential(key, None).await.map_err(failed)?.0;
     } else if let Some(principal) = &request.principal {
-        let (account, member) = principal.split_once('/').unwrap_or((principal, ""));
+        let short = || principal.split_once('/').unwrap_or((principal, ""));
+        let (account, member) = nacre_iam::account_in(principal).unwrap_or_else(short);
         ensure!(store.has_user(account).await?, "there is no account '{account}'");
         identity.user = Some(account.into());
-        if !member.is_empty() {
+        if !["", "root"].contains(&member) {
             let loaded = gateway.directory(account).await.map_err(failed)?;
             let named = |kind: Kind| {
-                loaded.directory.named(kind, member.strip_prefix(&(kind.word() + "/"))?)
+                loaded
+                    .directory
+                    .named(kind, member.strip_prefix(&(kind.word() + "/"))?.rsplit('/').next()?)
             };
             let entity = named(Kind::User).or_else(|| named(Kind::Role));
             let entity = entity.with_context(|| {

@@ -6,7 +6,7 @@ use crate::auth::{CLAIMS, RoleSession, Session, UNVERIFIED_EMAIL};
 use crate::error::{custom, of_iam};
 use crate::gateway::Inner;
 use nacre_iam::{Kind, Parameters, issuer_name};
-use nacre_openid::{Claims, Issuer, Provider, Refusal};
+use nacre_openid::{Claims, Provider, Refusal};
 use s3s::{S3Error, S3Result};
 use serde_json::{Value, json};
 use std::rc::Rc;
@@ -44,26 +44,17 @@ fn session_tags(claims: &Claims) -> Vec<(String, String)> {
         .collect()
 }
 
-/// An account that names no audience accepts the one that the administrator has, if any.
-fn audiences<'a>(registered: &'a nacre_iam::Provider, approved: &'a Issuer) -> &'a [String] {
-    match registered.client_ids.is_empty() {
-        true => approved.client_id.as_slice(),
-        false => &registered.client_ids,
-    }
-}
-
 impl Assumption<'_> {
     /// The session, if the account has the verified token's audience and the role trusts it.
     pub fn admit_token(
         &self,
         asker: &Asker,
-        approved: &Issuer,
+        issuer: &str,
         claims: &Rc<Claims>,
     ) -> S3Result<RoleSession> {
-        let (issuer, given) = (issuer_name(&approved.url), claims.audiences());
+        let given = claims.audiences();
         let provider = self.loaded.directory.providers.get(issuer);
-        let provider =
-            provider.filter(|it| audiences(it, approved).iter().any(|id| given.contains(id)));
+        let provider = provider.filter(|it| it.client_ids.iter().any(|id| given.contains(id)));
         let provider = provider.ok_or_else(|| untrusted(ACTION))?;
         // Entra leaves out a long list of groups, and a Deny would then miss them.
         let mut omitted =
@@ -120,12 +111,12 @@ impl Inner {
             .providers
             .get(issuer)
             .ok_or_else(|| foreign(issuer, "which is no provider of the role's account"))?;
-        let verified = provider.verify(token, audiences(registered, &provider.issuer)).await;
+        let verified = provider.verify(token, &registered.client_ids).await;
         let claims = Rc::new(verified.map_err(refused)?);
         let role =
             loaded.directory.by_arn(account, Kind::Role, arn).ok_or_else(|| untrusted(ACTION))?;
         let wanted = Assumption { account, loaded, role, session_name };
-        let admitted = wanted.admit_token(asker, &provider.issuer, &claims)?;
+        let admitted = wanted.admit_token(asker, issuer, &claims)?;
         let (user, session) =
             (wanted.describe(&admitted), Session { role: Some(admitted), ..Session::default() });
         Ok(json!({

@@ -59,12 +59,12 @@ async fn lead(store: &Store) -> Result<()> {
     let own =
         Rc::new(Deliverer { store: store.clone(), seal, destinations, subscriptions, problems });
     let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<_, AbortHandle>::new());
-    let mut webhooks = BTreeMap::new();
+    let mut version = None;
     while lease.lost().is_none() {
         // A subscription starts again when it or a webhook has changed.
         let all = BTreeSet::from_iter(store.subscriptions().await?);
-        let newest = Integrations::load(store, Some(&own.seal)).await?.webhooks;
-        let is_stale = std::mem::replace(&mut webhooks, newest) != webhooks;
+        let newest = Integrations::version(store).await?;
+        let is_stale = std::mem::replace(&mut version, newest) != newest;
         for ((name, _), task) in running.extract_if(.., |key, _| is_stale || !all.contains(key)) {
             task.abort();
             own.problems.borrow_mut().retain(|(of, _), _| *of != name);
@@ -103,7 +103,7 @@ impl Deliverer {
     /// Returns only if it cannot begin, or if the subscription is gone.
     async fn follow(&self, name: &str, report: &dyn Fn(&str, Option<String>)) -> Result<()> {
         let Some(reader) = &self.store.read_events(name).await? else { return Ok(()) };
-        // The webhooks are read after the rules, so one that is missing has been taken away.
+        let version = Integrations::version(&self.store).await?;
         let all = Integrations::load(&self.store, Some(&self.seal)).await?;
         let mut rules = teams::rules(&reader.subscription)?;
         rules.retain(|rule| all.webhook(&rule.webhook, &rule.owner).is_some());
@@ -122,7 +122,8 @@ impl Deliverer {
         let (store, rules, subscriptions) = (&self.store, &rules, &self.subscriptions);
         let feed = |destination| {
             let has_failed = Cell::default();
-            Feed { store, reader, rules, destination, subscriptions, report, has_failed }.run()
+            Feed { store, reader, rules, version, destination, subscriptions, report, has_failed }
+                .run()
         };
         join_all(destinations.into_iter().map(feed)).await;
         Ok(())

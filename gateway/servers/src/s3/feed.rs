@@ -8,8 +8,8 @@ use futures_util::future::join_all;
 use nacre_bucket::{Error, EventReader, Store};
 use nacre_http_client::Client;
 use nacre_index::Event;
-use nacre_s3::teams::{self, Rule, Webhook};
-use nacre_types::fnv1a64;
+use nacre_s3::teams::{self, Integrations, Rule, Webhook};
+use nacre_types::{EVersion, fnv1a64};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -62,6 +62,8 @@ pub struct Feed<'a> {
     pub reader: &'a EventReader,
     /// Those of all webhooks that still exist.
     pub rules: &'a [Rule],
+    /// Of the webhooks, from before they were read.
+    pub version: Option<EVersion>,
     /// Without one, it only removes the events that no rule wants.
     pub destination: Option<(&'a str, Rc<Destination>)>,
     pub subscriptions: &'a Cell<u32>,
@@ -139,6 +141,10 @@ impl Feed<'_> {
         let passed = async {
             while let Some(events) = reader.next().await? {
                 pass.has_events |= !events.is_empty();
+                // An event may be for a webhook that has just been added. The feed then starts again.
+                if !events.is_empty() && Integrations::version(self.store).await? != self.version {
+                    break;
+                }
                 let receipts = self.send(pass, &events).await;
                 pause += PAUSE_PER_READ * u32::from(receipts.is_empty());
                 reader.settle(&receipts).await?;

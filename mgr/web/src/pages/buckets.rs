@@ -10,8 +10,10 @@ use crate::view::{OSD_PERIOD, View};
 use crate::widgets::{self, PAGE_ROWS, card, empty, matcher, paged, search, table, tabs, usage};
 use futures_util::{StreamExt as _, stream};
 use maud::{Markup, html};
-use nacre_bucket::{BucketInfo, Error, Limits, QuotaSubject, Store, User};
+use nacre_bucket::{AccessKey, BucketInfo, Error, Limits, QuotaSubject, Store, User};
+use nacre_client::if_found;
 use nacre_client::{Cluster, ErrorCode, OpError};
+use nacre_iam::{DOCUMENT_BYTES_MAX, Directory};
 use std::time::Duration;
 
 pub const DEFAULT_POOL: &str = "s3";
@@ -192,31 +194,53 @@ async fn accounts(view: &View<'_>, pool: &str, all: &[User]) -> Markup {
     }
 }
 
+/// Its owner, its state and its label.
+fn describe_key(directory: &Directory, key: &AccessKey, now_ms: u64) -> [String; 3] {
+    let entry = directory.keys.get(&key.id).cloned().unwrap_or_default();
+    let user = entry.user.and_then(|id| Some(format!("/user/{}", directory.by_id(&id)?.name)));
+    let state = match entry.expires_ms {
+        _ if entry.is_inactive => "inactive".into(),
+        Some(ms) if ms <= now_ms => "expired".into(),
+        Some(ms) => format!("active until {}", time(ms)),
+        None => "active".into(),
+    };
+    [format!("{}{}", key.user, user.unwrap_or_default()), state, entry.label]
+}
+
 async fn keys(view: &View<'_>, pool: &str) -> Markup {
     let (own_pool, matches) = (pool.to_owned(), matcher(&view.query));
     let read = async move |store: Store| {
         let (mut all, mut rows) = (store.access_keys(None).await?, Vec::new());
         all.retain(|key| matches(&key.user) || matches(&key.id));
-        for key in all.iter().take(PAGE_ROWS) {
-            rows.push((key.clone(), store.last_key_use(&key.id).await?));
+        all.sort_by(|a, b| a.user.cmp(&b.user));
+        for keys in all[..all.len().min(PAGE_ROWS)].chunk_by(|a, b| a.user == b.user) {
+            let stored =
+                if_found(store.directory(&keys[0].user).read(0, DOCUMENT_BYTES_MAX as u64).await)?;
+            let directory = Directory::decode(&stored.unwrap_or_default()).unwrap_or_default();
+            for key in keys {
+                let details = describe_key(&directory, key, store.pool().cluster().wall_ms());
+                rows.push((key.clone(), details, store.last_key_use(&key.id).await?));
+            }
         }
         Ok((rows, all.len()))
     };
     let name = format!("keys {pool:?} {:?}", view.query.get("q"));
     view.fetch(name, USAGE_PERIOD, |cluster| with_store(cluster, own_pool, read)).await.show(
         |(rows, count)| {
-            let rows = rows.iter().map(|(key, used_ms)| {
+            let rows = rows.iter().map(|(key, [owner, state, label], used_ms)| {
                 let revoke =
                     view.button("Revoke", &S3_KEY_REVOKE, &[("key", &key.id), ("pool", pool)]);
                 html! {
-                        td { code { (key.id) } }
-                        td { (key.user) }
+                        td.wrap { code { (key.id) } " " (label) }
+                        td { (owner) }
+                        td { (state) }
                         td { (time(key.created_ms)) }
                         td { (or_dash(used_ms.map(time))) }
                         td.n { (revoke) }
                 }
             });
-            let headings = ["Key", "Account", "Created (UTC)", "Last used (UTC)", ">Actions"];
+            let headings =
+                ["Key", "Owner", "State", "Created (UTC)", "Last used (UTC)", ">Actions"];
             html! { (table("access keys", &headings, rows)) (widgets::omitted(*count)) }
         },
     )

@@ -60,7 +60,7 @@ pub enum KeyCommand {
         #[command(flatten)]
         details: Details,
     },
-    /// Change the label or the expiry of an access key.
+    /// Change the label, the expiry or the state of an access key.
     #[command(mut_group("Details", |group| group.required(true)))]
     Set {
         /// Access key ID from `nacre s3 key ls`.
@@ -101,6 +101,9 @@ pub struct Details {
     /// The key stops working after this time, such as 12h or 90d, or `never`.
     #[arg(long, value_name = "DURATION")]
     expires: Option<String>,
+    /// Whether the key works. An inactive one can be activated again.
+    #[arg(long, value_name = "BOOL")]
+    active: Option<bool>,
 }
 
 impl Details {
@@ -137,6 +140,7 @@ impl Details {
             if let Some(key) = directory.keys.get_mut(id) {
                 self.label.iter().for_each(|label| key.label.clone_from(label));
                 self.expires.iter().for_each(|_| key.expires_ms = expires_ms);
+                self.active.iter().for_each(|is_active| key.is_inactive = !is_active);
             }
         })
         .await?)

@@ -76,7 +76,7 @@ impl BucketCommand {
                         "the bucket's policy may name its present owner: delete it, or add \
                          --keep-policy"
                     );
-                    bucket.set_owner(&user).await?;
+                    bucket.set_owner(&super::quotas::account(&store, user).await?).await?;
                 }
                 BucketCommand::Rm { bucket } => {
                     let _progress = progress::waiting("removing the bucket");

@@ -11,7 +11,7 @@ pub struct Args {
     action: String,
     /// BUCKET or BUCKET/KEY. For a listing, the key is its prefix.
     path: String,
-    /// The sender: ACCOUNT, ACCOUNT/user/NAME or ACCOUNT/role/NAME. Default: an unsigned request.
+    /// The sender: ACCOUNT, ACCOUNT/user/NAME or ACCOUNT/role/NAME, or an ARN. Default: an unsigned request.
     #[arg(long = "as", value_name = "SENDER", conflicts_with = "key")]
     principal: Option<String>,
     /// The sender's access key ID.
@@ -35,6 +35,13 @@ impl Args {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         let path = self.path.trim_start_matches("s3://");
         let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
+        let assumed = [
+            (!self.unencrypted, "HTTPS (see --unencrypted)"),
+            (self.source_ip.is_none(), "no client address (--source-ip)"),
+            (self.header.is_empty(), "no headers (--header)"),
+            (self.principal.iter().any(|it| it.contains("role/")), "no session tags or claims"),
+        ];
+        let assumed = Vec::from_iter(assumed.iter().filter(|it| it.0).map(|it| it.1));
         let request = Request {
             action: self.action,
             bucket: bucket.into(),
@@ -48,17 +55,13 @@ impl Args {
         let (allowed, reasons) = context.with_cluster(async |cluster: Cluster| {
             explain(super::open(&cluster, &self.pool).await?, request).await
         })?;
-        output::print(
-            context.format,
-            &serde_json::json!({"allowed": allowed, "reasons": reasons}),
-            |_| {
-                format!(
-                    "{}\n  {}",
-                    if allowed { "allowed" } else { "denied" },
-                    reasons.join("\n  ")
-                )
-            },
-        );
+        let result =
+            serde_json::json!({"allowed": allowed, "reasons": reasons, "assumed": assumed});
+        output::print(context.format, &result, |_| {
+            let verdict = if allowed { "allowed" } else { "denied" };
+            let note = assumed.first().map(|_| format!("\nConditions saw {}.", assumed.join(", ")));
+            format!("{verdict}\n  {}{}", reasons.join("\n  "), note.unwrap_or_default())
+        });
         Ok(())
     }
 }

@@ -10,6 +10,9 @@ const DEFAULT_ACCOUNT: &str = "default";
 /// It ends the text of a stored policy, before what the gateway adds. JSON cannot contain it.
 pub const PIN: char = '\0';
 
+/// The most that an encoded directory may have.
+pub const DOCUMENT_BYTES_MAX: usize = 2 << 20;
+
 pub type Tags = BTreeMap<String, String>;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

@@ -52,8 +52,8 @@ pub trait Host {
     /// Refuses the action unless the caller may apply it to this resource.
     fn authorize(&self, resource: &str, tags: &Tags) -> Result<()>;
     fn check_policy(&self, text: &str, is_trust: bool) -> Result<()>;
-    /// Whether an administrator has approved this OpenID issuer.
-    fn has_issuer(&self, name: &str) -> bool;
+    /// The default audiences of this OpenID issuer, if an administrator has approved it.
+    fn audiences(&self, issuer: &str) -> Option<&[String]>;
 }
 
 /// One request. After an error, its directory must be dropped.

@@ -32,11 +32,12 @@ pub fn create(call: &mut Call<'_>, _: Kind) -> Result<Value> {
     let url = check_text("Url", call.parameters.required("Url")?, 255)?;
     let (name, resource) = (issuer_name(url), format!("oidc-provider/{}", issuer_name(url)));
     call.authorize(&resource)?;
-    if !call.host.has_issuer(name) {
+    let Some(audiences) = call.host.audiences(name) else {
         let message = format!("an administrator must first run `nacre s3 issuer add {url}`");
         return Err(Error { code: "InvalidInput", status: 400, message });
-    }
-    let (client_ids, thumbprints) = (texts(call, "ClientIDList")?, texts(call, "ThumbprintList")?);
+    };
+    let (given, thumbprints) = (texts(call, "ClientIDList")?, texts(call, "ThumbprintList")?);
+    let client_ids = if given.is_empty() { audiences.to_vec() } else { given };
     let mut new = Provider {
         url: url.into(),
         created_ms: call.now_ms,

@@ -14,7 +14,8 @@ mod query;
 
 pub use call::{Call, Error, Host, Result, action_names};
 pub use directory::{
-    Directory, Entity, Key, Kind, PIN, Provider, Tags, account_in, arn, issuer_name,
+    DOCUMENT_BYTES_MAX, Directory, Entity, Key, Kind, PIN, Provider, Tags, account_in, arn,
+    issuer_name,
 };
 pub use policies::encoded;
 pub use query::{Parameters, date, escape, response};
