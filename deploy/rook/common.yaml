@@ -1210,6 +1210,22 @@ spec:
                 description: The gateways.
                 nullable: true
                 properties:
+                  console:
+                    description: Serve the console for S3 users, with the gateways' TLS settings.
+                    nullable: true
+                    properties:
+                      port:
+                        description: "A second port of the Service. Default: `0`."
+                        maximum: 65535
+                        minimum: 0
+                        nullable: true
+                        type: integer
+                      publicUrl:
+                        description: The URL at which browsers reach the S3 port, for downloads and shared links.
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   instances:
                     description: "Number of gateway pods. Default: `1`."
                     minimum: 0
@@ -1249,6 +1265,12 @@ spec:
                     description: "Name of a `kubernetes.io/tls` Secret for `securePort`. Default: a certificate from the cluster's CA."
                     nullable: true
                     type: string
+                  websiteDomains:
+                    description: Serve `BUCKET.DOMAIN` as a website on the S3 port, for each of these domains.
+                    items:
+                      type: string
+                    nullable: true
+                    type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             type: object
@@ -2550,6 +2572,22 @@ spec:
                 description: The gateways.
                 nullable: true
                 properties:
+                  console:
+                    description: Serve the console for S3 users, with the gateways' TLS settings.
+                    nullable: true
+                    properties:
+                      port:
+                        description: "A second port of the Service. Default: `0`."
+                        maximum: 65535
+                        minimum: 0
+                        nullable: true
+                        type: integer
+                      publicUrl:
+                        description: The URL at which browsers reach the S3 port, for downloads and shared links.
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   instances:
                     description: "Number of gateway pods. Default: `1`."
                     minimum: 0
@@ -2589,6 +2627,12 @@ spec:
                     description: "Name of a `kubernetes.io/tls` Secret for `securePort`. Default: a certificate from the cluster's CA."
                     nullable: true
                     type: string
+                  websiteDomains:
+                    description: Serve `BUCKET.DOMAIN` as a website on the S3 port, for each of these domains.
+                    items:
+                      type: string
+                    nullable: true
+                    type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             type: object
