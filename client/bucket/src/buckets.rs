@@ -6,6 +6,7 @@ use crate::id::fresh;
 use crate::records::BucketRecord;
 use crate::writer::KEEP;
 use crate::{Bucket, Error, Result, SMALL_BYTES, Store};
+use nacre_client::{ErrorCode, OpError};
 use nacre_index::{Reason, Refused, Versioning};
 use prost::Message as _;
 
@@ -37,7 +38,10 @@ impl Store {
                 None => (BucketRecord::default(), None),
             };
             if record.remains.len() >= REMAINS_MAX {
-                return Err(Error::busy(&format!("bucket '{name}'")));
+                let why = format!(
+                    "deleted buckets called '{name}' still have data or events: try again later"
+                );
+                return Err(OpError::new(ErrorCode::Busy, why).into());
             }
             // Whoever comes next goes on with the same tree, and the walk finds it if nobody does.
             let created_ms = self.pool().cluster().wall_ms();
@@ -92,6 +96,10 @@ impl Bucket {
             let Some((mut record, seen)) = names.get(&self.name).await? else { break };
             if record.id != self.record.id {
                 break;
+            }
+            // A request that the former owner was allowed must not outlast the change of owner.
+            if record.heir(&self.record.owner) != self.record.owner {
+                return Err(Error::busy(&format!("bucket '{}'", self.name)));
             }
             if !edit(&mut record) {
                 return Ok(false);

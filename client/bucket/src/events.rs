@@ -90,29 +90,39 @@ impl Bucket {
         self.store.read_events(&hex(&self.record.id)).await
     }
 
-    /// The generation that was read, and the earlier ones that have no events any more.
-    async fn spent_generations(&self) -> Result<(u64, BTreeSet<u64>)> {
-        let Some(mut reader) = self.read_events().await? else { return Ok(Default::default()) };
-        let Subscription { generation, rules, .. } = reader.subscription.clone();
-        let mut spent = BTreeSet::from_iter(rules.iter().map(|it| it.generation));
-        spent.remove(&generation);
-        while !spent.is_empty()
-            && let Some(events) = reader.next().await?
-        {
-            spent.retain(|it| events.iter().all(|event| event.generation != *it));
-        }
-        Ok((generation, spent))
-    }
-
     /// Once this returns, every change of these kinds is recorded. It is refused as too large if the
     /// earlier rules that still have events leave no room.
     pub async fn subscribe(&self, kinds: u32, text: &str) -> Result<()> {
-        let (seen, spent) = self.spent_generations().await?;
-        let set = |it: &mut Subscription| {
-            let is_same = |old: &EventRules| old.text == text && old.owner == self.record.owner;
-            if it.kinds == kinds && it.current().is_none_or(is_same) {
-                return;
+        let is_same = |old: &EventRules| old.text == text && old.owner == self.record.owner;
+        let reader = match self.read_events().await? {
+            None if kinds == 0 => return Ok(()),
+            // Storing it again would restart its delivery.
+            Some(old)
+                if old.subscription.kinds == kinds
+                    && old.subscription.current().is_none_or(is_same) =>
+            {
+                old
             }
+            old => self.resubscribe(old, kinds, text).await?,
+        };
+        let mut from = reader.page(&Bytes::new(), 0).await?.high;
+        while !from.is_empty() {
+            from = reader.page(&from, 0).await?.high;
+        }
+        Ok(())
+    }
+
+    async fn resubscribe(
+        &self,
+        old: Option<EventReader>,
+        kinds: u32,
+        text: &str,
+    ) -> Result<EventReader> {
+        let (seen, spent) = match old {
+            Some(old) => (old.subscription.generation, old.spent_generations().await?),
+            None => Default::default(),
+        };
+        let set = |it: &mut Subscription| {
             it.rules.retain(|old| it.generation != seen || !spent.contains(&old.generation));
             (it.bucket, it.id, it.kinds) = (self.name.clone(), self.record.id.clone(), kinds);
             it.generation += 1;
@@ -123,16 +133,8 @@ impl Bucket {
                 text: text.into(),
             }));
         };
-        if kinds == 0 && seen == 0 {
-            return Ok(());
-        }
         self.store.shared.subscriptions.update(&hex(&self.record.id), set).await?;
-        let reader = self.read_events().await?.ok_or_else(|| Error::NoBucket(self.name.clone()))?;
-        let mut from = reader.page(&Bytes::new(), 0).await?.high;
-        while !from.is_empty() {
-            from = reader.page(&from, 0).await?.high;
-        }
-        Ok(())
+        self.read_events().await?.ok_or_else(|| Error::NoBucket(self.name.clone()))
     }
 
     /// Ends the subscription if it is another account's.
@@ -146,6 +148,18 @@ impl Bucket {
 }
 
 impl EventReader {
+    /// The earlier generations that have no events any more.
+    async fn spent_generations(mut self) -> Result<BTreeSet<u64>> {
+        let mut spent = BTreeSet::from_iter(self.subscription.rules.iter().map(|it| it.generation));
+        spent.remove(&self.subscription.generation);
+        while !spent.is_empty()
+            && let Some(events) = self.next().await?
+        {
+            spent.retain(|it| events.iter().all(|event| event.generation != *it));
+        }
+        Ok(spent)
+    }
+
     async fn page(&self, key: &Bytes, sequence: u64) -> Result<EventPage> {
         let (tree, Subscription { kinds, generation, .. }) = (&self.tree, &self.subscription);
         for _ in 0..ATTEMPTS_MAX {

@@ -12,6 +12,11 @@ impl BucketRecord {
         self.setting(FORMER_OWNERS).unwrap_or_default().split_whitespace()
     }
 
+    /// Whether the bucket has ever changed its owner.
+    pub fn has_former_owners(&self) -> bool {
+        self.former_owners().next().is_some()
+    }
+
     /// Who owns an object that was stored with this owner.
     pub fn heir<'a>(&'a self, stored: &'a str) -> &'a str {
         if self.former_owners().any(|former| former == stored) { &self.owner } else { stored }
@@ -39,9 +44,15 @@ impl Bucket {
             record.set(FORMER_OWNERS, Some(Vec::from_iter(former).join(" ")));
             let grants = record.acl.iter_mut().flat_map(|acl| &mut acl.grants);
             grants.filter(|grant| grant.user == old).for_each(|grant| grant.user = account.into());
-            old != account
+            // The caller has judged the settings as it has read them.
+            record
+                .settings
+                .iter()
+                .all(|it| it.name == FORMER_OWNERS || self.record.settings.contains(it))
         };
-        self.change(edit).await?;
+        if self.record.owner != account && !self.change(edit).await? {
+            return Err(Error::busy(&format!("bucket '{}'", self.name)));
+        }
         // The former owner may have subscribed again just before the change.
         self.unsubscribe_others(account).await?;
         // A recount for the former owner may have raised the ranges' epochs meanwhile.

@@ -65,7 +65,14 @@ impl Client {
     /// Returns the reply, whatever its status.
     pub fn send(&self, request: Request<String>) -> Call<'_, Response<Bytes>> {
         let exchange = async {
-            let (head, body) = self.0.request(request.map(Full::from)).await?.into_parts();
+            let reply = self.0.request(request.map(Full::from)).await;
+            ensure!(
+                !reply
+                    .as_ref()
+                    .is_err_and(|error| format!("{error:?}").contains("CaUsedAsEndEntity")),
+                "the server's certificate is that of a CA: create it with basicConstraints=CA:FALSE"
+            );
+            let (head, body) = reply?.into_parts();
             let body = Limited::new(body, REPLY_BYTES_MAX).collect().await;
             Ok(Response::from_parts(head, body.map_err(anyhow::Error::from_boxed)?.to_bytes()))
         };

@@ -8,7 +8,7 @@ use crate::auth::{Identity, Session};
 use crate::describe::{escape, value};
 use crate::error::{internal, to_s3};
 use crate::exchange::Exchange;
-use crate::front::{SIGN_INS, read_up_to, typed};
+use crate::front::{read_up_to, typed};
 use crate::gateway::Inner;
 use crate::origin::Origin;
 use crate::signature::v4::{ALGORITHM, presign, sha256};
@@ -116,7 +116,7 @@ impl Inner {
         };
         let charge = match identity.user {
             Some(_) => self.admit(&identity, exchange).await?,
-            None => self.state.budget.admit(SIGN_INS)?,
+            None => self.admit_sign_in(exchange).await?,
         };
         let asker = Asker::new(
             identity,

@@ -72,7 +72,7 @@ fn kinds(given: &str) -> S3Result<u32> {
         0 => Err(s3_error!(
             InvalidArgument,
             "the event '{given}' is not supported: use those of s3:ObjectCreated, s3:ObjectRemoved, \
-             s3:ObjectTagging or s3:LifecycleExpiration. With mc, add --event put,delete"
+             s3:ObjectTagging or s3:LifecycleExpiration. With mc, only --event put,delete works"
         )),
         kinds => Ok(kinds),
     }

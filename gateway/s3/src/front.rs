@@ -43,7 +43,7 @@ const HEADERS_BYTES_MAX: usize = 16 << 10;
 /// In place of an account, for forms whose signer is not known yet.
 const FORMS: &str = "*forms";
 /// Signing in has its own share, which the visitors of a busy website cannot use up.
-pub const SIGN_INS: &str = "*sign-ins";
+const SIGN_INS: &str = "*sign-ins";
 
 /// Answers the requests of one worker.
 pub struct Front {
@@ -224,8 +224,21 @@ impl Front {
 impl Inner {
     /// Counts a request towards its account's limits, and returns its share of the memory.
     pub async fn admit(&self, identity: &Identity, exchange: &Exchange) -> S3Result<Charge> {
-        let account = identity.account();
-        let limit = self.accounts.rate_limit(&self.store, account).await?;
+        self.admit_to(identity.account(), identity, exchange).await
+    }
+
+    /// The same for a request without credentials that asks for some. It has the anonymous limit.
+    pub async fn admit_sign_in(&self, exchange: &Exchange) -> S3Result<Charge> {
+        self.admit_to(SIGN_INS, &Identity::default(), exchange).await
+    }
+
+    async fn admit_to(
+        &self,
+        account: &str,
+        identity: &Identity,
+        exchange: &Exchange,
+    ) -> S3Result<Charge> {
+        let limit = self.accounts.rate_limit(&self.store, identity.account()).await?;
         let facts = &mut *exchange.facts.borrow_mut();
         facts.account = identity.user.clone();
         facts.access_key = Some(identity.access_key.clone()).filter(|key| !key.is_empty());

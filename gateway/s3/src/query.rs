@@ -3,7 +3,7 @@
 use crate::access::Asker;
 use crate::error::of_iam;
 use crate::exchange::Exchange;
-use crate::front::{SIGN_INS, read_up_to, typed};
+use crate::front::{read_up_to, typed};
 use crate::gateway::Inner;
 use crate::operations::ASSUME_ROLE;
 use crate::origin::Origin;
@@ -56,7 +56,9 @@ impl Inner {
         let parameters = Parameters::new(pairs.collect()).map_err(of_iam)?;
         let action = parameters.get("Action").unwrap_or_default();
         let (charge, identity) = match action {
-            "AssumeRoleWithWebIdentity" => (self.state.budget.admit(SIGN_INS)?, Default::default()),
+            "AssumeRoleWithWebIdentity" => {
+                (self.admit_sign_in(exchange).await?, Default::default())
+            }
             _ => (self.admit(&identity, exchange).await?, identity),
         };
         let asker = Asker::new(

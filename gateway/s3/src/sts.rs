@@ -86,6 +86,7 @@ impl Session {
         Session {
             parent_key: identity.access_key.clone(),
             parent_created_ms: identity.key_created_ms,
+            until_ms: identity.key_expires_ms.unwrap_or(0),
             ..Session::default()
         }
     }
@@ -218,6 +219,9 @@ impl Inner {
         let (policy, policy_ids) = self.session_policy(account, parameters).await?;
         parameters.finish().map_err(of_iam)?;
         let until_ms = self.now_ms() + seconds.unwrap_or(SECONDS_DEFAULT) * 1000;
+        // Clients renew by this time, so it must not be later than the key's expiry.
+        let until_ms =
+            if session.until_ms == 0 { until_ms } else { until_ms.min(session.until_ms) };
         let [key, secret, token] =
             self.issue(Session { policy, policy_ids, until_ms, ..session }).await?;
         Ok(

@@ -203,6 +203,9 @@ class Teams(Served):
         trusted = self.iam.get_role(RoleName="r")["Role"]["AssumeRolePolicyDocument"]["Statement"][0]
         self.iam.update_assume_role_policy(RoleName="r", PolicyDocument=policy(trusted, trusted | outside))
         self.assertEqual(refusal(assume, WebIdentityToken=token, **role), DENIED)
+        inside = {"ForAllValues:StringLike": {"cluster.test:email": "*@inside.test"}}
+        self.iam.update_assume_role_policy(RoleName="r", PolicyDocument=policy(trusted | dict(Condition=inside)))
+        self.assertEqual(refusal(assume, WebIdentityToken=token, **role), DENIED)
         self.iam.remove_client_id_from_open_id_connect_provider(
             OpenIDConnectProviderArn=trusted["Principal"]["Federated"], ClientID="s3")
         self.assertEqual(refusal(assume, WebIdentityToken=issuer.token(), **role), "InvalidIdentityToken")

@@ -100,13 +100,18 @@ impl Archive {
         if let Some(json) = all.integrations {
             let saved: Integrations =
                 serde_json::from_str(&json).or_else(|error| refuse(error.to_string()))?;
+            // What the pool lacks may have been removed for a reason.
+            let is_new = Integrations::version(&self.store).await?.is_none();
             let add = |present: &mut Integrations| {
-                let mut both = saved.clone();
-                both.webhooks.extend(present.webhooks.clone());
-                both.issuers.extend(present.issuers.clone());
-                std::mem::replace(present, both) != *present
+                is_new && std::mem::replace(present, saved.clone()) != saved
             };
             Integrations::update(&self.store, &add).await?;
+            let present = Integrations::load(&self.store, None).await?;
+            let webhooks = saved.webhooks.keys().filter(|it| !present.webhooks.contains_key(*it));
+            let issuers = saved.issuers.keys().filter(|it| !present.issuers.contains_key(*it));
+            let absent =
+                |name| format!("the pool keeps its present webhooks and issuers, without '{name}'");
+            conflicts.extend(webhooks.chain(issuers).map(absent));
         }
         for name in all.removed {
             self.store.reserve_user(&name).await?;

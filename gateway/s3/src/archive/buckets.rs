@@ -3,7 +3,7 @@
 use super::{Archive, Result, refuse};
 use crate::encryption::FORMER_IDS;
 use crate::events::{self, NOTIFICATION};
-use crate::policy::{Policy, pins};
+use crate::policy::{Kind, Policy, pins};
 use crate::replication::BACKFILL;
 use crate::requests::settings::INLINE_BYTES_MAX;
 use crate::settings::{self, ENCRYPTION, POLICY};
@@ -69,6 +69,12 @@ impl Archive {
         self.check_level()?;
         Archive::check_name(name)?;
         let saved = Settings::decode(settings)?.record;
+        // An earlier gateway would not know a former owner, and could not read such a policy.
+        let is_later =
+            |text: &str| Policy::cached(text, Kind::Bucket).is_some_and(|it| it.is_later(text));
+        if saved.has_former_owners() || saved.setting(POLICY).is_some_and(is_later) {
+            crate::teams::require_level(&self.store).await?;
+        }
         let token = format!("{} {token}", hex(&saved.id));
         match self.store.bucket(name).await {
             Ok(old) if old.record.owner != RESTORING => {}

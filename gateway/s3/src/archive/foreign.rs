@@ -147,7 +147,7 @@ impl Archive {
         document: Option<&str>,
     ) -> Result<()> {
         let stored = match document {
-            None if Archive::is_protective(name) => return Ok(()),
+            None if Archive::is_protective(name) || name == WEBSITE => return Ok(()),
             None => None,
             Some(_) if name == OWNERSHIP && is_owner_enforced(&bucket.record) => return Ok(()),
             Some(document) if name == PUBLIC_ACCESS => {

@@ -257,19 +257,36 @@ impl Condition {
             return false;
         }
         let values = facts.values(&self.key);
+        // An unverified address or an ambiguous user name may be true or absent. The worse case counts.
+        let name = self.key.rsplit(':').next().unwrap_or_default();
+        if ["email", "username"].iter().any(|it| it.eq_ignore_ascii_case(name)) {
+            let doubtful = facts.aliases(&self.key);
+            let holds = self.holds_for(&values, &[], facts, steps);
+            return match holds == allows && !doubtful.is_empty() {
+                true => self.holds_for(&doubtful, &[], facts, steps),
+                false => holds,
+            };
+        }
         // A tag whose name differs in case can take access away, but never grants it. So can
-        // the other ARNs of a user or role, an unverified address, and an ambiguous user name.
+        // the other ARN of a user or role.
         let is_inverted = self.negated || self.presence == Some(false);
         let is_of_member =
             self.key.eq_ignore_ascii_case("aws:PrincipalArn") && !facts.arns().is_empty();
-        let name = self.key.rsplit(':').next().unwrap_or_default();
-        let is_doubtful = ["email", "username"].iter().any(|it| it.eq_ignore_ascii_case(name));
-        let only_denies = self.key.contains('/') || is_of_member || is_doubtful;
-        let aliases = match only_denies && allows != is_inverted {
+        let aliases = match (self.key.contains('/') || is_of_member) && allows != is_inverted {
             true => Vec::new(),
             false => facts.aliases(&self.key),
         };
-        steps.take(values.iter().chain(&aliases).map(String::len).sum::<usize>() + 16);
+        self.holds_for(&values, &aliases, facts, steps)
+    }
+
+    fn holds_for(
+        &self,
+        values: &[String],
+        aliases: &[String],
+        facts: &dyn Facts,
+        steps: &Steps,
+    ) -> bool {
+        steps.take(values.iter().chain(aliases).map(String::len).sum::<usize>() + 16);
         if let Some(presence) = self.presence {
             return presence != (values.is_empty() && aliases.is_empty());
         }

@@ -38,10 +38,8 @@ fn session_tags(claims: &Claims) -> Vec<(String, String)> {
         Some((name.strip_prefix(TAGS)?.strip_prefix("/principal_tags/")?.to_owned(), value.clone()))
     };
     tags.0.extend(claims.0.iter().filter_map(flat));
-    tags.0
-        .keys()
-        .flat_map(|key| tags.values(key).into_iter().map(|value| (key.clone(), value)))
-        .collect()
+    let values = |key: &String| [tags.values(key), tags.unverified(key)].concat();
+    tags.0.keys().flat_map(|key| values(key).into_iter().map(|it| (key.clone(), it))).collect()
 }
 
 impl Assumption<'_> {
@@ -59,9 +57,9 @@ impl Assumption<'_> {
         // Entra leaves out a long list of groups, and a Deny would then miss them.
         let mut omitted =
             claims.0.get("_claim_names").and_then(Value::as_object).into_iter().flatten();
-        if let Some((name, _)) =
-            omitted.find(|(name, _)| self.role.trust.contains(&format!(":{name}\"")))
-        {
+        if let Some((name, _)) = omitted.find(|(name, _)| {
+            self.role.trust.to_lowercase().contains(&format!(":{}\"", name.to_lowercase()))
+        }) {
             return Err(refused(Refusal::Invalid(format!(
                 "omits the claim '{name}', which the role tests"
             ))));

@@ -121,9 +121,19 @@ impl Deliverer {
         report("", None);
         let (store, rules, subscriptions) = (&self.store, &rules, &self.subscriptions);
         let feed = |destination| {
-            let has_failed = Cell::default();
-            Feed { store, reader, rules, version, destination, subscriptions, report, has_failed }
-                .run()
+            let (has_failed, failures_in_a_row) = Default::default();
+            Feed {
+                store,
+                reader,
+                rules,
+                version,
+                destination,
+                subscriptions,
+                report,
+                has_failed,
+                failures_in_a_row,
+            }
+            .run()
         };
         join_all(destinations.into_iter().map(feed)).await;
         Ok(())

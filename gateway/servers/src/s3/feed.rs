@@ -20,6 +20,7 @@ use tokio::time::sleep;
 /// The pause between passes grows with the number of buckets, and with the reads that find no work.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_PER_READ: Duration = Duration::from_millis(10);
+const PAUSE_AFTER_READS_MAX: Duration = Duration::from_secs(10);
 /// A repetition waits this long for each one before it that has failed in a row, up to `PAUSE_MAX`.
 const PAUSE_PER_FAILURE: Duration = Duration::from_millis(20);
 pub const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -70,6 +71,8 @@ pub struct Feed<'a> {
     /// Sets or clears the reason why events wait.
     pub report: &'a dyn Fn(&str, Option<String>),
     pub has_failed: Cell<bool>,
+    /// Repetitions that have failed since the webhook last accepted any event.
+    pub failures_in_a_row: Cell<u32>,
 }
 
 /// The mark of an event that a webhook has accepted. Its complement marks one that has failed there.
@@ -83,7 +86,6 @@ struct Pass {
     is_repetition: bool,
     /// The keys of this page whose further events must wait.
     blocked: RefCell<BTreeSet<Vec<u8>>>,
-    failures_in_a_row: Cell<u32>,
     has_events: bool,
     has_waiting: Cell<bool>,
 }
@@ -152,7 +154,9 @@ impl Feed<'_> {
             Ok::<_, Error>(())
         };
         let Err(error) = passed.await else {
-            return Some(pause.max(PAUSE_PER_READ * self.subscriptions.get()));
+            return Some(
+                pause.min(PAUSE_AFTER_READS_MAX).max(PAUSE_PER_READ * self.subscriptions.get()),
+            );
         };
         // The empty ranges of a deleted bucket are removed from its end.
         if !self.is_gone().await {
@@ -216,15 +220,15 @@ impl Feed<'_> {
             let bucket = &self.reader.subscription.bucket;
             let records = some.iter().map(|(event, rule)| teams::record(bucket, rule, event));
             let Err(error) = destination.post(&Vec::from_iter(records)).await else {
-                pass.failures_in_a_row.set(0);
+                self.failures_in_a_row.set(0);
                 receipts.extend(some.iter().map(|(event, _)| self.receipt(event, Some(own))));
                 continue;
             };
             self.fail(pass, format!("webhook '{}': {}", self.name(), error.root_cause()));
             failed.extend(some.iter().map(|(event, _)| &event.key));
             if pass.is_repetition {
-                pass.failures_in_a_row.update(|count| count.saturating_add(1));
-                sleep(PAUSE_MAX.min(PAUSE_PER_FAILURE * pass.failures_in_a_row.get())).await;
+                self.failures_in_a_row.update(|count| count.saturating_add(1));
+                sleep(PAUSE_MAX.min(PAUSE_PER_FAILURE * self.failures_in_a_row.get())).await;
             } else {
                 receipts.extend(some.iter().map(|(event, _)| self.receipt(event, Some(!own))));
             }

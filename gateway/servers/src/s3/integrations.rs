@@ -115,8 +115,11 @@ async fn add_webhook(store: &Store, name: &str, hook: Webhook) -> Result<()> {
     for account in &hook.accounts {
         ensure!(store.has_user(account).await?, "there is no account '{account}'");
     }
-    let before = Integrations::load(store, None).await?.webhooks.remove(name);
-    for account in before.unwrap_or_default().accounts {
+    let before = Integrations::load(store, None).await?.webhooks.remove(name).unwrap_or_default();
+    if before.authorization.is_some() && hook.authorization.is_none() {
+        eprintln!("warning: the webhook no longer has a token: repeat this with --token-file");
+    }
+    for account in before.accounts {
         ensure!(
             hook.accounts.contains(&account) || !store.has_user(&account).await?,
             "this would drop the events of '{account}': add --user {account}, or remove the \

@@ -101,7 +101,7 @@ pub struct Details {
     /// The key stops working after this time, such as 12h or 90d, or `never`.
     #[arg(long, value_name = "DURATION")]
     expires: Option<String>,
-    /// Whether the key works. An inactive one can be activated again.
+    /// Whether the key works. Its owner can activate it again, so remove a key that has leaked.
     #[arg(long, value_name = "BOOL")]
     active: Option<bool>,
 }

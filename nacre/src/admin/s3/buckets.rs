@@ -76,6 +76,14 @@ impl BucketCommand {
                         "the bucket's policy may name its present owner: delete it, or add \
                          --keep-policy"
                     );
+                    let reader = bucket.read_events().await?;
+                    if reader.is_some_and(|it| it.subscription.kinds != 0)
+                        && bucket.record.owner != user
+                    {
+                        eprintln!(
+                            "warning: the bucket's notifications end: '{user}' can set new ones"
+                        );
+                    }
                     bucket.set_owner(&super::quotas::account(&store, user).await?).await?;
                 }
                 BucketCommand::Rm { bucket } => {
