@@ -5,6 +5,7 @@
 
 use crate::encryption;
 use crate::proto::Map;
+use crate::proto::{AccessType, VolumeCapability};
 use crate::refused::Refused;
 use crate::usage::Backend;
 use nacre_node::NewVolume;
@@ -71,6 +72,15 @@ impl Compatibility {
             }
             (_, Backend::Subvolume) if is_encrypted => Err(Refused::invalid(SHARED_ENCRYPTION)),
             (_, Backend::Subvolume) => Ok(rest),
+        }
+    }
+
+    /// ceph-csi disregards a shared volume's type, and Rook's Helm chart names one in its class.
+    pub fn drop_types<'a>(&self, all: impl IntoIterator<Item = &'a mut VolumeCapability>) {
+        for capability in all.into_iter().filter(|_| self.driver == FILE_DRIVER) {
+            if let Some(AccessType::Mount(mount)) = &mut capability.access_type {
+                mount.fs_type.clear();
+            }
         }
     }
 

@@ -100,6 +100,7 @@ fn block_volumes(site: &Site, node: &mut Node<'_>) -> Result<()> {
         says(&refused(created, Code::InvalidArgument)?, &[message])?;
     }
     let volume = create(site, &format!("{BLOCK_CLASS} pool=nodes dataPool=blocks"), &mount)?;
+    says(&refused(site.expand(&volume, 9_999_999 << 30), Code::OutOfRange)?, &["all disks"])?;
     node.pod(&volume, &mount, |pod| Ok(fs::write(pod.join("state"), "block")?))?;
     let snapshot = |class| {
         let (source_volume_id, name) = (volume.volume_id.clone(), "snapshot".into());
@@ -128,7 +129,8 @@ fn block_volumes(site: &Site, node: &mut Node<'_>) -> Result<()> {
 }
 
 fn shared_volumes(site: &Site, node: &mut Node<'_>) -> Result<()> {
-    let mount = usage("", RWX);
+    // The class of Rook's Helm chart names this type.
+    let mount = usage("ext4", RWX);
     says(
         &refused(create(site, BLOCK_CLASS, &usage("", RWO)), Code::InvalidArgument)?,
         &["fsName"],

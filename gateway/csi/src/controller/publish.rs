@@ -17,10 +17,11 @@ impl Controller {
     /// `FailedPrecondition` while another node has it.
     pub async fn publish_volume(
         self: Arc<Self>,
-        request: ControllerPublishVolumeRequest,
+        mut request: ControllerPublishVolumeRequest,
     ) -> Result<ControllerPublishVolumeResponse, Refused> {
         check::text("volume_id", &request.volume_id)?;
         check::node(&request.node_id)?;
+        self.ceph.drop_types(&mut request.volume_capability);
         let usage = Usage::wanted(request.volume_capability.as_ref(), &request.volume_id)?;
         let nodes = self.nodes.as_ref().ok_or_else(unimplemented)?;
         let volume = self.volumes.find(&request.volume_id).await?;

@@ -18,12 +18,13 @@ impl Controller {
     /// request again gets the same volume.
     pub async fn create_volume(
         self: Arc<Self>,
-        request: CreateVolumeRequest,
+        mut request: CreateVolumeRequest,
     ) -> Result<CreateVolumeResponse, Refused> {
         let name = mapped("name", &request.name)?;
         let (mut bytes_min, bytes_max) = check::sizes(request.capacity_range.as_ref())?;
         let class = self.ceph.storage_class(&request.parameters)?;
         let (parameters, changeable) = self.words(&class, &request.mutable_parameters)?;
+        self.ceph.drop_types(&mut request.volume_capabilities);
         let usages = Usage::all(&request.volume_capabilities, Backend::of_class(&parameters))?;
         let source = request.volume_content_source.map(source).transpose()?;
         // The kubelet mounts a volume with its first access mode, whatever the others are.
@@ -130,11 +131,12 @@ impl Controller {
     /// usage that is not offered.
     pub async fn capacity(
         self: Arc<Self>,
-        request: GetCapacityRequest,
+        mut request: GetCapacityRequest,
     ) -> Result<GetCapacityResponse, Refused> {
         let class = self.ceph.storage_class(&request.parameters)?;
         let (parameters, _) = self.words(&class, &Map::new())?;
         let backend = Backend::of_class(&parameters);
+        self.ceph.drop_types(&mut request.volume_capabilities);
         let possible =
             request.volume_capabilities.iter().all(|wanted| Usage::of(wanted, backend).is_ok());
         let bytes = if possible { self.volumes.capacity(&parameters).await? } else { 0 };
@@ -149,7 +151,7 @@ impl Controller {
     /// the answer lacks the confirmation, and says why.
     pub async fn validate_capabilities(
         self: Arc<Self>,
-        request: ValidateVolumeCapabilitiesRequest,
+        mut request: ValidateVolumeCapabilitiesRequest,
     ) -> Result<ValidateVolumeCapabilitiesResponse, Refused> {
         check::text("volume_id", &request.volume_id)?;
         check::map("volume_context", &request.volume_context)?;
@@ -157,6 +159,7 @@ impl Controller {
             return Err(Refused::invalid("volume_capabilities are missing"));
         }
         self.volumes.find(&request.volume_id).await?;
+        self.ceph.drop_types(&mut request.volume_capabilities);
         let fits = Usage::all(&request.volume_capabilities, Backend::of_volume(&request.volume_id))
             .and_then(|_| match request.parameters.is_empty() {
                 true => Ok(Map::new()),

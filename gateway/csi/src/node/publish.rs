@@ -31,6 +31,7 @@ impl Node {
     ) -> Result<NodePublishVolumeResponse, Refused> {
         request.volume_id = self.resolve(&request.volume_id)?;
         let target = check::path("target_path", &request.target_path)?;
+        self.ceph.drop_types(&mut request.volume_capability);
         let usage = Usage::wanted(request.volume_capability.as_ref(), &request.volume_id)?;
         if request.staging_target_path.is_empty() {
             let text = "staging_target_path is missing: a volume is staged before it is published";

@@ -28,6 +28,7 @@ impl Node {
         let id = self.ceph.volume_id(&request.volume_id, &request.volume_context)?;
         let handle = std::mem::replace(&mut request.volume_id, id);
         let path = check::path("staging_target_path", &request.staging_target_path)?;
+        self.ceph.drop_types(&mut request.volume_capability);
         let usage = Usage::wanted(request.volume_capability.as_ref(), &request.volume_id)?;
         let purpose = match request.volume_context.get(CLAIM) {
             Some(claim) => format!("claim {claim}"),

@@ -225,11 +225,11 @@ pub(super) async fn grow(kind: FileSystem, device: &Device, target: &Path) -> Re
         FileSystem::Xfs => run("xfs_growfs", ["-d", path(target)?]).await?,
         FileSystem::Btrfs => run("btrfs", ["filesystem", "resize", "max", path(target)?]).await?,
     };
+    // After a refusal of this kind, the kubelet still mounts the volume for new pods.
     if output.code != 0 && output.err.contains("Permission denied to resize") {
-        // With this kind, the kubelet still mounts the volume for new pods.
         return Err(Refusal::new(Kind::InUse, offline_resize::advice(device).await?));
     }
-    output.success().map(drop)
+    output.success().map(drop).map_err(|failure| Refusal::new(Kind::InUse, failure.message))
 }
 
 /// Programs get paths as words.

@@ -196,6 +196,9 @@ impl Catalogue {
     pub async fn grow(&self, id: &str, bytes: u64) -> Result<Volume> {
         check_no_snapshot(id, "expand")?;
         let found = self.locate(id).await?;
+        if bytes > found.usable_bytes() {
+            self.check_size(bytes).await?;
+        }
         let bytes = bytes.saturating_add(found.header_bytes());
         let bytes = bytes.checked_next_multiple_of(SIZE_STEP).unwrap_or(bytes);
         if found.image.size < bytes {

@@ -6,6 +6,8 @@ use super::notes::{
 };
 use super::refusal;
 use crate::opening::beside_others;
+use nacre_admin::status::Df;
+use nacre_admin::text::human_bytes;
 use nacre_client::ErrorCode;
 use nacre_client::image::{CreateOptions, Metadata};
 use nacre_node::{Content, Kind, NewVolume, Refusal, Source, Volume};
@@ -24,7 +26,25 @@ const RACES_MAX: usize = 5;
 /// The snapshot by which a snapshot's image is cloned.
 pub(super) const CONTENT: &str = "content";
 
+/// A volume of up to this size is thin-provisioned on any cluster.
+const SIZE_ALWAYS_ALLOWED: u64 = 64 << 40;
+
 impl Catalogue {
+    /// Refuses a size that can only be a mistake. A volume cannot shrink, and formatting or growing
+    /// its file system takes space in proportion.
+    pub(super) async fn check_size(&self, bytes: u64) -> Result<()> {
+        if bytes <= SIZE_ALWAYS_ALLOWED {
+            return Ok(());
+        }
+        let space = self.cluster.ask(&Df::default()).await.map_err(refusal)?;
+        let most = space.stats.total_bytes.max(SIZE_ALWAYS_ALLOWED);
+        let [wanted, limit] = [bytes, most].map(human_bytes);
+        let text = format!(
+            "{wanted} is more than 64 TiB and than all disks together: request at most {limit}"
+        );
+        if bytes <= most { Ok(()) } else { Err(Refusal::new(Kind::OutOfRange, text)) }
+    }
+
     pub async fn create(&self, wanted: NewVolume) -> Result<Volume> {
         check_changeable(&wanted.changeable)?;
         let pool = self.pool_of(&wanted.parameters).await?;
@@ -36,6 +56,7 @@ impl Catalogue {
             return invalid(format!("the source of '{}' is in another namespace", wanted.name));
         }
         let header_bytes = self.check_encryption(&wanted, origin.as_ref()).await?;
+        self.check_size(wanted.bytes_min).await?;
         let least = match (wanted.bytes_min, &origin) {
             (0, None) => SIZE_DEFAULT,
             (bytes, None) => bytes,
