@@ -54,6 +54,7 @@ spec:
       containers:
       - name: nacre
         image: nacre:0.3.0
+        resources: {requests: {cpu: 50m, memory: 64Mi}}
         imagePullPolicy: IfNotPresent
         command: [nacre, csi, --socket, /csi/csi.sock]
         env:
@@ -63,17 +64,20 @@ spec:
         - {name: credential, mountPath: /etc/nacre, readOnly: true}
       - name: provisioner
         image: registry.k8s.io/sig-storage/csi-provisioner:v6.3.0
+        resources: {requests: {cpu: 5m, memory: 32Mi}}
         # The driver answers each call within 10 s.
         args: [--csi-address=/csi/csi.sock, --leader-election, --extra-create-metadata, --timeout=15s]
         volumeMounts:
         - {name: socket, mountPath: /csi}
       - name: resizer
         image: registry.k8s.io/sig-storage/csi-resizer:v2.2.0
+        resources: {requests: {cpu: 5m, memory: 32Mi}}
         args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=15s]
         volumeMounts:
         - {name: socket, mountPath: /csi}
       - name: snapshotter
         image: registry.k8s.io/sig-storage/csi-snapshotter:v8.6.0
+        resources: {requests: {cpu: 5m, memory: 32Mi}}
         args:
         - --csi-address=/csi/csi.sock
         - --leader-election
@@ -111,6 +115,7 @@ spec:
       containers:
       - name: nacre
         image: nacre:0.3.0
+        resources: {requests: {cpu: 500m, memory: 128Mi}}
         imagePullPolicy: IfNotPresent
         command:
         - nacre
@@ -166,6 +171,7 @@ spec:
       containers:
       - name: nacre
         image: nacre:0.3.0
+        resources: {requests: {cpu: 5m, memory: 16Mi}}
         imagePullPolicy: IfNotPresent
         command: [nacre, node, keep]
         securityContext:

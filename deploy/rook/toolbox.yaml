@@ -29,6 +29,7 @@ spec:
         image: nacre:0.3.0
         imagePullPolicy: IfNotPresent
         args: [pod, toolbox]
+        resources: {requests: {cpu: 5m, memory: 16Mi}}
         workingDir: /tmp
         env:
         - {name: NACRE_CLUSTER, value: /run/nacre/keyring.nacre}

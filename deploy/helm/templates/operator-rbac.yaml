@@ -48,7 +48,13 @@ rules:
   verbs: [get, list, watch, delete]
 - apiGroups: [""]
   resources: [events]
-  verbs: [create]
+  verbs: [list, create]
+{{- if .Values.rook }}
+# For Services that select the dashboard or a gateway by Rook's labels.
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list, watch, create, patch, delete]
+{{- end }}
 - apiGroups: [monitoring.coreos.com]
   resources: [servicemonitors, prometheusrules]
   verbs: [get, list, create, patch, delete]
@@ -73,6 +79,9 @@ rules:
   verbs: [list, watch]
 - apiGroups: [""]
   resources: [persistentvolumes]
+  verbs: [list]
+- apiGroups: [snapshot.storage.k8s.io]
+  resources: [volumesnapshotcontents]
   verbs: [list]
 - apiGroups: [storage.k8s.io]
   resources: [csidrivers]

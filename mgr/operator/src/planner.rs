@@ -136,5 +136,8 @@ fn list(names: impl IntoIterator<Item = impl ToString>) -> String {
 }
 
 fn wait_for_volumes(volumes: &[String]) -> String {
-    format!("waiting until these PersistentVolumes are deleted: {}", list(volumes))
+    format!(
+        "waiting until these PersistentVolumes or VolumeSnapshotContents are deleted: {}",
+        list(volumes)
+    )
 }

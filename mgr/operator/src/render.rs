@@ -12,6 +12,7 @@ mod frontends;
 mod monitoring;
 mod pod;
 mod secrets;
+mod tuning;
 
 pub use budgets::{mds_budget, mon_budget, osd_budget, s3_budget};
 pub use context::*;
@@ -20,3 +21,4 @@ pub use frontends::{add_endpoints, dashboard, dashboard_service, s3, s3_service,
 pub use monitoring::{metrics_service, prometheus_rule, service_monitor};
 pub use pod::{RUN_DIR, SECRET_DIR};
 pub use secrets::*;
+pub use tuning::tune;

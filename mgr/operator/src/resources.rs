@@ -15,6 +15,7 @@ mod parse;
 mod pools;
 mod rook;
 mod status;
+mod tuning;
 mod validate;
 
 pub use cluster::*;
@@ -27,3 +28,4 @@ pub use kind::{Api, Kind};
 pub use parse::{Invalid, Parsed, Spec, Whole, parse, parse_whole, parse_with_erasure};
 pub use pools::*;
 pub use status::*;
+pub use tuning::{MoreResources, Tuning};

@@ -112,6 +112,10 @@ fn command(context: &Context<'_>, arguments: &[&str]) -> Vec<String> {
     words.into_iter().chain(context.rook.then_some("--rook")).map(str::to_owned).collect()
 }
 
+fn requests(cpu: &str, memory: &str) -> Value {
+    json!({"requests": {"cpu": cpu, "memory": memory}})
+}
+
 fn credential_volume(context: &Context<'_>) -> Value {
     json!({"name": "credential", "secret": {"secretName": context.name("csi"), "defaultMode": 0o400}})
 }

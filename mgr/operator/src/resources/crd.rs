@@ -121,6 +121,7 @@ fn object_schema(api: Api, kind: Kind) -> Value {
     erasure::describe(kind, &mut spec, derived::<ErasureCoded>());
     if kind == Kind::Cluster {
         super::encryption::describe(&mut spec);
+        super::tuning::describe(&mut spec, &derived::<super::MoreResources>());
     }
     if kind == Kind::ObjectStore {
         let own = derived::<super::Endpoints>();

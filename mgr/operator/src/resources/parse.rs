@@ -4,7 +4,7 @@ use nacre_maps::ErasureProfile;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{Api, Endpoints, Kind, Mirroring, copies, endpoints, erasure, rook};
+use super::{Api, Endpoints, Kind, Mirroring, Tuning, copies, endpoints, erasure, rook, tuning};
 
 /// The spec of one kind of resource.
 pub trait Spec: DeserializeOwned {
@@ -57,15 +57,17 @@ pub fn parse_with_erasure<S: Spec>(
     spec: &Value,
 ) -> Result<(Parsed<S>, Option<ErasureProfile>), Invalid> {
     match parse_whole(api, spec)? {
-        Whole { parsed, erasure, mirroring: None, is_encrypted: None | Some(false), endpoints }
-            if endpoints == Endpoints::default() =>
-        {
+        Whole {
+            parsed,
+            erasure,
+            mirroring: None,
+            is_encrypted: None | Some(false),
+            endpoints,
+            tuning,
+        } if endpoints == Endpoints::default() && tuning == Tuning::default() => {
             Ok((parsed, erasure))
         }
-        _ => Err(Invalid::at(
-            "spec",
-            "encryption, mirroring or a further endpoint needs `parse_whole`",
-        )),
+        _ => Err(Invalid::at("spec", "a field of a later release needs `parse_whole`")),
     }
 }
 
@@ -79,6 +81,7 @@ pub struct Whole<S> {
     /// Whether a cluster encrypts the disks of new OSDs, if its spec says.
     pub is_encrypted: Option<bool>,
     pub endpoints: Endpoints,
+    pub tuning: Tuning,
 }
 
 /// The same as [`parse`], for every valid spec.
@@ -89,10 +92,11 @@ pub fn parse_whole<S: Spec>(api: Api, spec: &Value) -> Result<Whole<S>, Invalid>
     let mirroring = if is_pool { copies::take_mirroring(&mut all.spec)? } else { None };
     let is_cluster = S::KIND == Kind::Cluster;
     let is_encrypted = if is_cluster { super::encryption::take(&mut all.spec)? } else { None };
+    let tuning = if is_cluster { tuning::take(&mut all.spec)? } else { Tuning::default() };
     let is_store = S::KIND == Kind::ObjectStore;
     let endpoints = if is_store { endpoints::take(&mut all.spec)? } else { Endpoints::default() };
     let parsed = Parsed { spec: typed(all.spec)?, ignored: all.ignored };
-    Ok(Whole { parsed, erasure, mirroring, is_encrypted, endpoints })
+    Ok(Whole { parsed, erasure, mirroring, is_encrypted, endpoints, tuning })
 }
 
 /// The spec as `nacre.io` writes it, not yet validated.

@@ -103,7 +103,7 @@ fn toleration(toleration: &Toleration) -> Result<(), Invalid> {
     )
 }
 
-fn resources(path: &str, resources: Option<&Resources>) -> Result<(), Invalid> {
+pub(super) fn resources(path: &str, resources: Option<&Resources>) -> Result<(), Invalid> {
     let Some(Resources { requests, limits }) = resources else { return Ok(()) };
     for (name, amount) in requests.iter().chain(limits) {
         require(

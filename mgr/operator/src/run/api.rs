@@ -27,6 +27,7 @@ pub enum Type {
     CustomResourceDefinition,
     DaemonSet,
     Deployment,
+    EndpointSlice,
     Event,
     Node,
     PersistentVolume,
@@ -36,6 +37,7 @@ pub enum Type {
     Secret,
     Service,
     ServiceMonitor,
+    VolumeSnapshotContent,
 }
 
 impl Type {
@@ -53,7 +55,8 @@ impl Type {
 
     /// The type of a rendered object.
     pub fn of(object: &Value) -> Self {
-        let found = Self::RENDERED.into_iter().find(|known| object["kind"] == known.kind());
+        let mut all = Self::RENDERED.into_iter().chain([Self::EndpointSlice]);
+        let found = all.find(|known| object["kind"] == known.kind());
         found.expect("every rendered kind is listed")
     }
 
@@ -75,6 +78,8 @@ impl Type {
             Self::CsiDriver => ("storage.k8s.io", "v1"),
             Self::CustomResourceDefinition => ("apiextensions.k8s.io", "v1"),
             Self::DaemonSet | Self::Deployment => ("apps", "v1"),
+            Self::EndpointSlice => ("discovery.k8s.io", "v1"),
+            Self::VolumeSnapshotContent => ("snapshot.storage.k8s.io", "v1"),
             Self::PodDisruptionBudget => ("policy", "v1"),
             Self::PrometheusRule | Self::ServiceMonitor => ("monitoring.coreos.com", "v1"),
             _ => ("", "v1"),
@@ -102,9 +107,11 @@ impl Kubernetes {
         use Type::{CsiDriver, CustomResourceDefinition, Node, PersistentVolume};
         let (client, resource) = (self.client.clone(), of.resource());
         match of {
-            CsiDriver | CustomResourceDefinition | Node | PersistentVolume => {
-                kube::Api::all_with(client, &resource)
-            }
+            CsiDriver
+            | CustomResourceDefinition
+            | Node
+            | PersistentVolume
+            | Type::VolumeSnapshotContent => kube::Api::all_with(client, &resource),
             _ => kube::Api::namespaced_with(client, &self.namespace, &resource),
         }
     }
@@ -137,6 +144,13 @@ impl Kubernetes {
                 token => parameters.continue_token = Some(token.into()),
             }
         }
+    }
+
+    /// The first page of the objects that match a field selector.
+    pub async fn select(&self, of: Type, fields: &str) -> Result<Vec<Value>> {
+        let request =
+            self.request(of).list(&ListParams::default().fields(fields).limit(PAGE_OBJECTS))?;
+        Ok(items(&reply(self.client.request(request)).await?["items"]).to_vec())
     }
 
     /// Fails if the object exists.

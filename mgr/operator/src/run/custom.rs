@@ -12,7 +12,7 @@ use super::last_spec;
 use super::objects::Objects;
 use crate::planner::{Desired, Resource};
 use crate::resources::{
-    Api, ClusterSpec, Endpoints, Kind, Mirroring, ObjectStoreUserSpec, Spec, parse_whole,
+    Api, ClusterSpec, Endpoints, Kind, Mirroring, ObjectStoreUserSpec, Spec, Tuning, parse_whole,
 };
 
 const FINALIZER: &str = "nacre.io/operator";
@@ -29,6 +29,7 @@ pub struct Custom {
     pub mirroring: Option<Mirroring>,
     pub is_encrypted: Option<bool>,
     pub endpoints: Endpoints,
+    pub tuning: Tuning,
     /// Why the operator does not act on it.
     pub refusal: Option<String>,
     /// Whether an older resource takes its place.
@@ -62,7 +63,7 @@ impl Custom {
         let spec = parsed.map_err(|invalid| invalid.0).map(|whole| {
             (self.erasure, self.mirroring) = (whole.erasure, whole.mirroring);
             (self.ignored, self.is_encrypted) = (whole.parsed.ignored, whole.is_encrypted);
-            self.endpoints = whole.endpoints;
+            (self.endpoints, self.tuning) = (whole.endpoints, whole.tuning);
             whole.parsed.spec
         });
         self.refusal = spec.as_ref().err().cloned();
@@ -73,7 +74,11 @@ impl Custom {
     fn read_cluster(&mut self, objects: &Objects) -> Option<(ClusterSpec, bool)> {
         match self.read() {
             Resource { spec: Ok(spec), is_deleting, .. } => Some((spec, is_deleting)),
-            _ if self.has_finalizer() => Some((last_spec::read(objects)?, false)),
+            _ if self.has_finalizer() => {
+                let spec;
+                (spec, self.tuning) = last_spec::read(objects)?;
+                Some((spec, false))
+            }
             _ => None,
         }
     }
@@ -125,6 +130,7 @@ pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
                 is_duplicate: false,
                 is_encrypted: None,
                 endpoints: Endpoints::default(),
+                tuning: Tuning::default(),
             });
         }
     }

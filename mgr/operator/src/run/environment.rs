@@ -3,12 +3,13 @@
 use anyhow::{Result, ensure};
 
 use super::Options;
-use super::api::{Kubernetes, Type, annotation, label};
+use super::api::{Kubernetes, Type, annotation, label, text};
 use crate::render::{MANAGED_BY_LABEL, MANAGER, csi};
 
 /// The namespace of the operator that owns a cluster-scoped object.
 pub const NAMESPACE_ANNOTATION: &str = "nacre.io/namespace";
 const ROOK_CRD: &str = "cephclusters.ceph.rook.io";
+const ROOK_CONFIG_MAPS: [&str; 2] = ["rook-config-override", "rook-ceph-osd-env-override"];
 
 /// Why the operator refuses to run.
 #[derive(Debug, thiserror::Error)]
@@ -29,6 +30,8 @@ pub enum Conflict {
 pub struct Environment {
     pub csi: csi::Options,
     pub has_prometheus: bool,
+    /// A line for each of Rook's ConfigMaps that has settings, none of which apply.
+    pub unused: Vec<String>,
 }
 
 impl Environment {
@@ -49,7 +52,16 @@ impl Environment {
         };
         let has_prometheus = kubernetes.serves("servicemonitors.monitoring.coreos.com").await?
             && kubernetes.serves("prometheusrules.monitoring.coreos.com").await?;
-        Ok(Self { csi, has_prometheus })
+        let mut unused = Vec::new();
+        for name in ROOK_CONFIG_MAPS.into_iter().filter(|_| options.rook) {
+            let found = kubernetes.get(Type::ConfigMap, name).await?.unwrap_or_default();
+            let mut values = found["data"].as_object().into_iter().flat_map(|all| all.values());
+            if values.any(|value| !text(value).trim().is_empty()) {
+                let why = "Ceph's settings do not apply: use `nacre config set`";
+                unused.push(format!("the ConfigMap {name}: {why}"));
+            }
+        }
+        Ok(Self { csi, has_prometheus, unused })
     }
 }
 

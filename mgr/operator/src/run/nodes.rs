@@ -90,7 +90,7 @@ impl Nodes {
     }
 }
 
-fn is_ready(object: &Value) -> bool {
+pub fn is_ready(object: &Value) -> bool {
     let mut conditions = items(&object["status"]["conditions"]).iter();
     conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }

@@ -70,9 +70,9 @@ pub fn hash(rendered: &Value) -> String {
 impl Objects {
     pub fn watch(watches: &Watches, apis: &[Api]) -> Self {
         let custom = apis.iter().flat_map(|&api| Kind::ALL.map(|kind| Type::Custom(api, kind)));
-        let own = apis.iter().map(|api| match api {
-            Api::Nacre => Type::BackupSchedule,
-            Api::Rook => Type::RbdMirror,
+        let own = apis.iter().flat_map(|api| match api {
+            Api::Nacre => vec![Type::BackupSchedule],
+            Api::Rook => vec![Type::RbdMirror, Type::EndpointSlice],
         });
         let lists = custom.chain(own).chain(Type::RENDERED).map(|of| {
             let stale = Rc::new(Cell::new(true));
@@ -120,7 +120,11 @@ impl Objects {
                         self.undefined.insert(of);
                     }
                     // The manifests of an earlier release lack these. Their watches log that.
-                    Err(_) if matches!(of, Type::BackupSchedule | Type::RbdMirror) => {}
+                    Err(_)
+                        if matches!(
+                            of,
+                            Type::BackupSchedule | Type::RbdMirror | Type::EndpointSlice
+                        ) => {}
                     // Monitoring must not hold up a failover.
                     Err(error) if is_optional(of) => tracing::warn!("{error:#}"),
                     Err(error) => {

@@ -14,9 +14,11 @@ use super::lock::Lock;
 use super::nodes::Nodes;
 use super::objects::Objects;
 use super::observe::Outages;
+use super::rook_services::RookServices;
 use super::round::{ADMIN, Round};
 use super::steps::Step;
 use super::storage::{Report, Session};
+use super::stuck_pods::StuckPods;
 use super::volumes::with_volumes;
 use super::warnings::Warnings;
 use super::watch::Watches;
@@ -42,6 +44,8 @@ pub struct Reconciler<'a> {
     lock: Lock,
     objects: Objects,
     nodes: Nodes,
+    stuck_pods: StuckPods,
+    rook_services: Option<RookServices>,
     environment: Environment,
     detected_at: Instant,
     session: Session,
@@ -66,6 +70,8 @@ impl<'a> Reconciler<'a> {
             lock: Lock::take(&watches.kubernetes, &options.pod).await?,
             objects: Objects::watch(watches, options.apis()),
             nodes: Nodes::watch(watches),
+            stuck_pods: StuckPods::watch(watches),
+            rook_services: options.rook.then(|| RookServices::watch(watches)),
             session: Session::default(),
             outages: Outages::default(),
             setups: Setups::default(),
@@ -145,6 +151,7 @@ impl<'a> Reconciler<'a> {
     ) -> Result<bool> {
         let Options { namespace, rook, image, .. } = self.options;
         let asks_encryption = resources.iter().filter_map(|one| one.is_encrypted).max();
+        let is_own = |one: &Custom| one.kind == Kind::Cluster && !one.is_duplicate;
         let mut round = Round {
             context: Context { namespace, rook: *rook, spec: &desired.cluster },
             desired,
@@ -162,6 +169,11 @@ impl<'a> Reconciler<'a> {
                 .filter(|one| one.kind == Kind::ObjectStore && !one.is_duplicate)
                 .map(|one| (one.name().into(), one.endpoints.clone()))
                 .collect(),
+            tuning: resources
+                .iter()
+                .find(|one| is_own(one))
+                .map(|one| one.tuning.clone())
+                .unwrap_or_default(),
         };
         if let Err(error) = round.check_identity() {
             for cluster in resources.iter_mut().filter(|one| one.kind == Kind::Cluster) {
@@ -191,8 +203,7 @@ impl<'a> Reconciler<'a> {
             cluster.ignored.extend(report.as_ref().and_then(Report::describe_plain_osds));
         }
 
-        let desired =
-            with_volumes(&round.objects.kubernetes, *rook, desired, report.as_ref()).await?;
+        let desired = with_volumes(&round, desired, report.as_ref()).await?;
         round.is_stopping = desired.is_stopping();
         let plan = plan(&desired, &observed);
         let mut steps = round.steps(&plan.actions, &observed, report.as_ref())?;
@@ -205,7 +216,18 @@ impl<'a> Reconciler<'a> {
         }
         failures.extend(act(&mut round, &self.lock, &steps, resources, warnings).await?);
 
-        let mut is_progressing = false;
+        let mut unused = self.environment.unused.clone();
+        if let Some(services) = &self.rook_services {
+            match services.reconcile(&round.context, round.objects).await {
+                Ok(lines) => unused.extend(lines),
+                Err(error) => warnings.report(format!("cannot serve Rook's Services: {error:#}")),
+            }
+        }
+        resources
+            .iter_mut()
+            .filter(|one| is_own(one))
+            .for_each(|one| one.ignored.append(&mut unused));
+        let (stuck, mut is_progressing) = (self.stuck_pods.reasons(round.objects).await, false);
         for resource in resources.iter() {
             let key =
                 (resource.kind != Kind::Cluster).then(|| (resource.kind, resource.name().into()));
@@ -218,7 +240,12 @@ impl<'a> Reconciler<'a> {
                 .map(|planned| with_failure(planned.clone(), failures.get(&key)))
                 .or_else(|| refusal(resource));
             let Some(mut progress) = progress else { continue };
-            is_progressing |= progress.phase == Phase::Progressing;
+            if progress.phase == Phase::Progressing {
+                is_progressing = true;
+                progress
+                    .message
+                    .extend(stuck.of(resource.kind, resource.name()).map(|why| format!("; {why}")));
+            }
             let mut details = round.details(resource, &plan, report.as_ref());
             if (resource.kind, progress.phase) == (Kind::BlockPool, Phase::Ready)
                 && let Err(error) = round

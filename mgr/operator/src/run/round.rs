@@ -14,7 +14,7 @@ use super::objects::Objects;
 use super::{Administration, secrets};
 use crate::planner::Desired;
 use crate::render::{COMPONENT_LABEL, Context, csi};
-use crate::resources::Endpoints;
+use crate::resources::{Endpoints, Tuning};
 
 /// The component, and the end of the name, of the administrator's Secret. A storage cluster exists
 /// exactly as long as that Secret does.
@@ -38,6 +38,7 @@ pub struct Round<'a> {
     pub is_encrypted: bool,
     /// By the names of the object stores.
     pub endpoints: BTreeMap<String, Endpoints>,
+    pub tuning: Tuning,
 }
 
 impl Round<'_> {

@@ -1,9 +1,10 @@
-//! The PersistentVolumes that a deletion waits for. They are too many to watch.
+//! The PersistentVolumes and snapshots that a deletion waits for. They are too many to watch.
 
 use anyhow::Result;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::api::{Kubernetes, Type, name, text};
+use super::api::{Type, name, text};
+use super::round::Round;
 use super::storage::Report;
 use crate::planner::Desired;
 use crate::render::csi;
@@ -39,8 +40,7 @@ fn locate(source: &Value) -> Location<'_> {
 /// `desired` with its volumes, if anything is being deleted. Without a report, a pool's id could be
 /// that of any pool, and so could that of a volume that was mirrored from another cluster.
 pub async fn with_volumes(
-    kubernetes: &Kubernetes,
-    rook: bool,
+    round: &Round<'_>,
     desired: &Desired,
     report: Option<&Report>,
 ) -> Result<Desired> {
@@ -48,9 +48,8 @@ pub async fn with_volumes(
     let is_needed = desired.is_deleting
         || desired.pools.values().any(|pool| pool.is_deleting)
         || desired.filesystems.values().any(|fs| fs.is_deleting);
-    let mut add = |volume: &Value| {
-        let source = &volume["spec"]["csi"];
-        if !csi::drivers(rook).contains(&text(&source["driver"])) {
+    let mut add = |volume: &Value, source: &Value| {
+        if !csi::drivers(round.context.rook).contains(&text(&source["driver"])) {
             return;
         }
         let location = locate(source);
@@ -70,8 +69,17 @@ pub async fn with_volumes(
             list.push(name(volume).into());
         }
     };
+    let kubernetes = &round.objects.kubernetes;
     if is_needed {
-        kubernetes.list(Type::PersistentVolume, "", &mut add).await?;
+        kubernetes.list(Type::PersistentVolume, "", &mut |it| add(it, &it["spec"]["csi"])).await?;
+    }
+    if is_needed && round.environment.csi.snapshots {
+        let mut add = |content: &Value| {
+            let (spec, source) = (&content["spec"], &content["spec"]["source"]);
+            let handle = source.get("volumeHandle").unwrap_or(&source["snapshotHandle"]);
+            add(content, &json!({"driver": spec["driver"], "volumeHandle": handle}));
+        };
+        kubernetes.list(Type::VolumeSnapshotContent, "", &mut add).await?;
     }
     Ok(desired)
 }
@@ -79,7 +87,6 @@ pub async fn with_volumes(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn every_form_of_handle_is_located() {

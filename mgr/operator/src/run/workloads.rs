@@ -18,7 +18,7 @@ use crate::planner::{RETAINED, Resource, Workload, WorkloadState, store_pool};
 use crate::render::{self, DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
 
 /// The [`key`] of the workload with which an object is deleted.
-const WORKLOAD_ANNOTATION: &str = "nacre.io/workload";
+pub const WORKLOAD_ANNOTATION: &str = "nacre.io/workload";
 
 /// A name such as `mon-a`.
 pub fn key(workload: &Workload) -> String {
@@ -96,8 +96,9 @@ impl Round<'_> {
                 } else {
                     &spec_of(filesystems, fs)?.metadata_server.resources
                 };
+                let resources = resources.as_ref().or(self.tuning.resources.mds.as_ref());
                 let name = format!("{fs}-{letter}");
-                let mut objects = vec![render::mds(context, image, fs, &name, resources.as_ref())];
+                let mut objects = vec![render::mds(context, image, fs, &name, resources)];
                 objects.extend((*letter == 'a').then(|| render::mds_budget(context, fs)));
                 objects
             }
@@ -129,6 +130,7 @@ impl Round<'_> {
     }
 
     fn annotated(&self, workload: &Workload, mut object: Value) -> Value {
+        render::tune(&mut object, &self.tuning);
         let of = Type::of(&object);
         let annotations = &mut object["metadata"]["annotations"];
         if !matches!((of, workload), (Type::Secret, _) | (Type::Service, Workload::Mon(_))) {

@@ -14,7 +14,7 @@ fn yaml(text: &str) -> Value {
 /// Parses a spec of any kind, and returns the ignored fields.
 pub fn check(api: Api, kind: Kind, spec: &Value) -> Result<Vec<String>, Invalid> {
     Ok(match kind {
-        Kind::Cluster => parse_with_erasure::<ClusterSpec>(api, spec)?.0.ignored,
+        Kind::Cluster => parse_whole::<ClusterSpec>(api, spec)?.parsed.ignored,
         Kind::BlockPool => parse_whole::<BlockPoolSpec>(api, spec)?.parsed.ignored,
         Kind::Filesystem => parse_with_erasure::<FilesystemSpec>(api, spec)?.0.ignored,
         Kind::ObjectStore => parse_whole::<ObjectStoreSpec>(api, spec)?.parsed.ignored,
@@ -37,6 +37,9 @@ fn a_bad_spec_is_refused_with_the_field_and_the_remedy() {
         let cluster = "storage: {deviceFiltr: sdb} => spec.storage.deviceFiltr: unknown field
             storage: {nodes: [{name: a, device: sdb}]} => nodes[0].device: unknown field
             mon: {count: 4} => spec.mon.count: use 1, 3, 5 or 7
+            resources: {csiNod: {}} => unknown field `csiNod`
+            resources: {csiNode: {requests: {cpu: much}}} => spec.resources.csiNode: \"much\" is not
+            placement: {tolerations: [{key: a, tolerationSeconds: 5}]} => the effect NoExecute
             mon: {count: three} => spec.mon.count: invalid type
             mon: {failoverTimeoutSeconds: 0} => at least 10 seconds
             image: '' => spec.image: use an image name

@@ -1,6 +1,8 @@
 //! The CSI controller: `nacre csi`, and a set of the Kubernetes sidecars for each driver name.
 
-use super::{Context, Options, command, credential_mount, credential_volume, drivers, workload};
+use super::{
+    Context, Options, command, credential_mount, credential_volume, drivers, requests, workload,
+};
 use serde_json::{Value, json};
 
 pub(super) const COMPONENT: &str = "csi-controller";
@@ -9,6 +11,8 @@ pub(super) fn deployment(context: &Context<'_>, image: &str, options: &Options) 
     let drivers = drivers(context.rook);
     let mut driver = container("nacre", image);
     driver["command"] = command(context, &["csi", "--socket", &socket(drivers[0])]).into();
+    // It fences lost nodes, which must not wait for CPU time.
+    driver["resources"] = requests("50m", "64Mi");
     driver["volumeMounts"] = json!([socket_mount(), credential_mount()]);
     let sidecars = drivers.iter().flat_map(|name| sidecars(name, options));
     let placement = &context.spec.placement;
@@ -79,6 +83,7 @@ pub(super) fn container(name: &str, image: &str) -> Value {
         "name": name,
         "image": image,
         "imagePullPolicy": "IfNotPresent",
+        "resources": requests("5m", "32Mi"),
         "securityContext": {
             // The owner of the credential and of the sockets.
             "runAsUser": 0,

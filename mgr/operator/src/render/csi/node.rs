@@ -1,6 +1,6 @@
 //! The CSI node daemon and its keeper. Volumes survive the restart of one of them, but not of both.
 
-use super::{Context, command, credential_mount, credential_volume, workload};
+use super::{Context, command, credential_mount, credential_volume, requests, workload};
 use serde_json::{Value, json};
 
 /// Their sockets and records, which a reboot must clear.
@@ -12,6 +12,8 @@ pub(super) fn daemon(context: &Context<'_>, image: &str, kubelet_dir: &str) -> V
     // No liveness probe: it would restart the daemon when the cluster is slow.
     let container = json!({
         "command": command(context, &serve),
+        // It serves all I/O of the node's volumes, and gets CPU time in proportion to its request.
+        "resources": requests("500m", "128Mi"),
         "env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}],
         "volumeMounts": [
             credential_mount(),
@@ -37,6 +39,7 @@ pub(super) fn daemon(context: &Context<'_>, image: &str, kubelet_dir: &str) -> V
 pub(super) fn keeper(context: &Context<'_>, image: &str) -> Value {
     let container = json!({
         "command": ["nacre", "node", "keep"],
+        "resources": requests("5m", "16Mi"),
         "volumeMounts": [
             {"name": "state", "mountPath": STATE_DIR, "mountPropagation": "HostToContainer"},
         ],
