@@ -23,6 +23,7 @@ class Handler(BaseHTTPRequestHandler):
         body, own = self.rfile.read(int(self.headers["Content-Length"])), self.server
         if own.is_away or self.headers["Authorization"] != f"Bearer {own.token}":
             return
+        time.sleep(6 * (b"slow" in body))
         if b"poison" not in body:
             own.records += json.loads(body)["Records"]
         self.send_response_only(404 if b"poison" in body else 204)
@@ -106,12 +107,21 @@ class Events(Served):
         self.put("k")
         wait_for("its event", receiver.events)
 
+    def test_a_slow_receiver_gets_the_next_event(self):
+        receiver = Receiver(self.user)
+        self.ask("put_bucket_notification_configuration", **rules(receiver.rule))
+        self.put("slow"), self.ask("delete_object", Key="slow")
+        wait_for("both events", lambda: len(receiver.events()) == 2)
+
     def test_only_an_administrator_chooses_destinations(self):
         own, foreign = Receiver(self.user).rule, Receiver(new_account()["user"]).rule
         for queues in ([foreign], [own | dict(QueueArn="http://127.0.0.1:1/")], [own] * 100,
-                       [own, own | dict(Filter={"Key": {"FilterRules": [dict(Name="prefix", Value="a")]}})],
+                       [own, own | dict(
+                           Filter={"Key": {"FilterRules": [dict(Name="prefix", Value="a")]}})],
                        [own | dict(Events=["s3:ObjectAccessed:*"])]):
-            self.refused("InvalidArgument", "put_bucket_notification_configuration", **rules(*queues))
+            self.refused(
+                "InvalidArgument", "put_bucket_notification_configuration", **rules(*queues)
+            )
         for queues in [own], []:
             self.ask("put_bucket_notification_configuration", **rules(*queues))
             stored = self.ask("get_bucket_notification_configuration")
@@ -128,7 +138,9 @@ class Kills(unittest.TestCase):
             s3.create_bucket(Bucket="kills")
             s3.put_bucket_notification_configuration(Bucket="kills", **rules(receiver.rule))
             # So much content splits the index.
-            puts = threads.map(lambda n: s3.put_object(Bucket="kills", Key=n, Body=bytes(16000)), names)
+            puts = threads.map(
+                lambda n: s3.put_object(Bucket="kills", Key=n, Body=bytes(16000)), names
+            )
             self.restart("osd.0")
             list(puts)
             wait_for("the warning", lambda: has_health_check("S3_EVENTS_DELAYED"))

@@ -259,7 +259,9 @@ impl Condition {
         let values = facts.values(&self.key);
         // An unverified address or an ambiguous user name may be true or absent. The worse case counts.
         let name = self.key.rsplit(':').next().unwrap_or_default();
-        if ["email", "username"].iter().any(|it| it.eq_ignore_ascii_case(name)) {
+        let is_tag = (self.key.split_once('/'))
+            .is_some_and(|(kind, _)| kind.contains(':') && kind.to_lowercase().ends_with("tag"));
+        if !is_tag && ["email", "username"].iter().any(|it| it.eq_ignore_ascii_case(name)) {
             let doubtful = facts.aliases(&self.key);
             let holds = self.holds_for(&values, &[], facts, steps);
             return match holds == allows && !doubtful.is_empty() {

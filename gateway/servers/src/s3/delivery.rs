@@ -18,6 +18,8 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
+/// Each renewal changes this object's version, so it cannot be the one that holds the webhooks.
+const LEASE_OBJECT: &str = "pool:delivery";
 const LEASE: Duration = Duration::from_secs(10);
 /// Changes of subscriptions and webhooks are noticed within this time.
 const LIST_PERIOD: Duration = Duration::from_secs(2);
@@ -50,7 +52,7 @@ async fn lead(store: &Store) -> Result<()> {
     }
     let mut request = LockRequest::exclusive("deliver", "");
     request.duration = Some(LEASE);
-    let lease = match store.meta_object(teams::INTEGRATIONS).lease(request).await {
+    let lease = match store.meta_object(LEASE_OBJECT).lease(request).await {
         Err(error) if error.code == ErrorCode::Busy => return Ok(()),
         lease => lease?,
     };
