@@ -88,7 +88,9 @@ class Teams(Served):
                          "NoSuchEntity")
         self.assertEqual(self.reader(key_of(bob.create_access_key()))(), DENIED)
         desk = self.gateway.client(self.member("desk", allow("iam:CreateUser")), "iam")
-        self.assertEqual(refusal(desk.create_user, UserName="u", Tags=[dict(Key="a", Value="b")]), DENIED)
+        self.assertEqual(
+            refusal(desk.create_user, UserName="u", Tags=[dict(Key="a", Value="b")]), DENIED
+        )
         brief = nacre("s3", "key", "create", self.user, "--expires", "1h")
         self.assertEqual(refusal(self.gateway.client(brief, "iam").create_access_key), DENIED)
         with open("all.json", "w") as file:
@@ -114,7 +116,9 @@ class Teams(Served):
         self.assertEqual([self.reader(bob, "bob")(), self.reader(other, name)()], [DENIED, None])
         self.assertIsNone(self.reader(self.member(name), name)())
         self.assertEqual(self.reader(other, name)(), DENIED)
-        self.share(shared, shared | dict(Effect="Deny", Condition={"StringEquals": {"aws:username": name}}))
+        self.share(
+            shared, shared | dict(Effect="Deny", Condition={"StringEquals": {"aws:username": name}})
+        )
         self.assertEqual(self.reader(other)(), DENIED)
 
     def test_a_grant_follows_its_user_and_does_not_pass_to_a_namesake(self):
@@ -130,7 +134,9 @@ class Teams(Served):
         self.iam.delete_access_key(UserName="rob", AccessKeyId=key["AccessKeyId"])
         self.iam.delete_user(UserName="rob")
         self.assertIn('"AIDA', self.ask("get_bucket_policy")["Policy"])
-        self.assertIn("'AIDA", str(self.iam.get_role(RoleName="r")["Role"]["AssumeRolePolicyDocument"]))
+        self.assertIn(
+            "'AIDA", str(self.iam.get_role(RoleName="r")["Role"]["AssumeRolePolicyDocument"])
+        )
 
     def test_keys_have_labels_expiry_and_a_last_use(self):
         key = nacre("s3", "key", "create", self.user, "--label", "<ci>", "--expires", "1h")
@@ -162,10 +168,13 @@ class Teams(Served):
             self.assertEqual(refusal(own, **role | dict(RoleArn=typo)), DENIED)
         narrow = policy(allow("s3:PutObject"), allow("kms:Decrypt", "arn:aws:kms:*:*:key/*"))
         self.assertEqual(self.reader(key_of(assume(Policy=narrow, **role)))(), DENIED)
-        made = self.iam.create_policy(PolicyName="p", PolicyDocument=policy(allow("s3:Get*")))["Policy"]
+        wide = policy(allow("s3:Get*"))
+        made = self.iam.create_policy(PolicyName="p", PolicyDocument=wide)["Policy"]
         read = self.reader(key_of(assume(PolicyArns=[{"arn": made["Arn"]}], **role)))
         self.assertIsNone(read())
-        self.iam.create_policy_version(PolicyArn=made["Arn"], PolicyDocument=narrow, SetAsDefault=True)
+        self.iam.create_policy_version(
+            PolicyArn=made["Arn"], PolicyDocument=narrow, SetAsDefault=True
+        )
         self.assertEqual(read(), DENIED)
         read = self.reader(key_of(assume(**role)))
         self.assertIsNone(read())
@@ -174,13 +183,19 @@ class Teams(Served):
 
     def test_only_a_good_token_of_an_approved_issuer_gets_a_role(self):
         url, action = "https://cluster.test", "sts:AssumeRoleWithWebIdentity"
-        issuer, provider = Issuer(url, "good"), dict(Url=url, ClientIDList=["s3"], ThumbprintList=[])
+        issuer = Issuer(url, "good")
+        provider = dict(Url=url, ClientIDList=["s3"], ThumbprintList=[])
         create = self.iam.create_open_id_connect_provider
         self.assertEqual(refusal(create, **provider), "InvalidInput")
         self.assertIn("no RSA", fails("s3", "issuer", "add", url, "--jwks-file", self.empty()))
         nacre("s3", "issuer", "add", url, "--jwks-file", issuer.jwks, "--client-id", "s3")
-        role = self.role(trust({"Federated": create(**provider)["OpenIDConnectProviderArn"]}, action,
-                               Condition={"StringEquals": {"cluster.test:sub": "app"}}))
+        role = self.role(
+            trust(
+                {"Federated": create(**provider)["OpenIDConnectProviderArn"]},
+                action,
+                Condition={"StringEquals": {"cluster.test:sub": "app"}},
+            )
+        )
         assume = self.gateway.client(self.key, "sts").assume_role_with_web_identity
         for token, reason in [
             (issuer.token(exp=int(time.time()) - 60), "has expired"),
@@ -197,18 +212,26 @@ class Teams(Served):
         read = self.reader(key_of(assume(WebIdentityToken=issuer.token(aud=["x", "s3"]), **role)))
         self.assertIsNone(read())
         outside = dict(Effect="Deny", Condition={"StringLike": {"JWT:Email": "*@outside.test"}})
-        self.iam.put_role_policy(RoleName="r", PolicyName="p", PolicyDocument=policy(allow("*") | outside))
+        self.iam.put_role_policy(
+            RoleName="r", PolicyName="p", PolicyDocument=policy(allow("*") | outside)
+        )
         token = issuer.token(email="unverified@outside.test")
         self.assertEqual(self.reader(key_of(assume(WebIdentityToken=token, **role)))(), DENIED)
-        trusted = self.iam.get_role(RoleName="r")["Role"]["AssumeRolePolicyDocument"]["Statement"][0]
-        self.iam.update_assume_role_policy(RoleName="r", PolicyDocument=policy(trusted, trusted | outside))
+        [trusted] = self.iam.get_role(RoleName="r")["Role"]["AssumeRolePolicyDocument"]["Statement"]
+        self.iam.update_assume_role_policy(
+            RoleName="r", PolicyDocument=policy(trusted, trusted | outside)
+        )
         self.assertEqual(refusal(assume, WebIdentityToken=token, **role), DENIED)
         inside = {"ForAllValues:StringLike": {"cluster.test:email": "*@inside.test"}}
-        self.iam.update_assume_role_policy(RoleName="r", PolicyDocument=policy(trusted | dict(Condition=inside)))
+        self.iam.update_assume_role_policy(
+            RoleName="r", PolicyDocument=policy(trusted | dict(Condition=inside))
+        )
         self.assertEqual(refusal(assume, WebIdentityToken=token, **role), DENIED)
         self.iam.remove_client_id_from_open_id_connect_provider(
             OpenIDConnectProviderArn=trusted["Principal"]["Federated"], ClientID="s3")
-        self.assertEqual(refusal(assume, WebIdentityToken=issuer.token(), **role), "InvalidIdentityToken")
+        self.assertEqual(
+            refusal(assume, WebIdentityToken=issuer.token(), **role), "InvalidIdentityToken"
+        )
         nacre("s3", "issuer", "rm", url)
         self.assertEqual(read(), "InvalidAccessKeyId")
 
@@ -222,7 +245,10 @@ class Teams(Served):
             (allow("s3:GetObject", self.arn), "does not apply"),
             (allow(["s3:List*", "s3:GetObject"], self.arn, Effect="Deny"), "does not apply"),
             (allow("kms:Decrypt", Effect="Deny"), "invalid action"),
-            (allow("iam:*", "arn:aws:iam::123456789012:user/a", Effect="Deny"), "not in this account"),
+            (
+                allow("iam:*", "arn:aws:iam::123456789012:user/a", Effect="Deny"),
+                "not in this account",
+            ),
             (allow("s3:GetObjekt"), "invalid action"),
             (allow("s3:*", [f"{self.arn}/{n}" for n in range(400)]), "limit is 10240"),
         ]:
@@ -239,7 +265,12 @@ class Teams(Served):
         self.put("k", ACL="private")
         for user in self.user, self.user, heir["user"]:
             nacre("s3", "quota", "set", "--user", user, "--objects", "2")
-        nacre("s3", "bucket", "chown", self.bucket, heir["user"])
+        rule = dict(Status="Enabled", Prefix="", Expiration={"Days": 1})
+        self.ask("put_bucket_lifecycle_configuration", LifecycleConfiguration={"Rules": [rule]})
+        self.ask("put_bucket_acl", ACL="public-read")
+        chown = "s3", "bucket", "chown", self.bucket, heir["user"]
+        self.assertIn("an ACL for others and lifecycle rules", fails(*chown))
+        nacre(*chown, "--keep-settings")
         self.assertEqual([self.reader(self.key)(), self.reader(heir)()], [DENIED, None])
         self.s3 = self.gateway.client(heir)
         self.assertEqual(self.ask("list_objects")["Contents"][0]["Owner"]["ID"], heir["user"])
@@ -249,5 +280,9 @@ class Teams(Served):
         self.assertEqual(refusal(self.s3.create_bucket, Bucket=unique("more")), "TooManyBuckets")
         nacre("s3", "user", "set", heir["user"], "--max-buckets", "2")
         with ThreadPoolExecutor(8) as threads:
-            list(threads.map(lambda n: refusal(self.s3.create_bucket, Bucket=unique("more")), range(8)))
+            list(
+                threads.map(
+                    lambda n: refusal(self.s3.create_bucket, Bucket=unique("more")), range(8)
+                )
+            )
         self.assertLessEqual(len(self.s3.list_buckets()["Buckets"]), 2)

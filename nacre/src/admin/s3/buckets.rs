@@ -20,15 +20,16 @@ pub enum BucketCommand {
     },
     /// Give a bucket, and its owner's objects in it, to another account.
     ///
-    /// Its notifications end.
+    /// Its notifications end. A replicated bucket is refused.
     Chown {
         /// Bucket name.
         bucket: String,
         /// The new owner's account.
         user: String,
-        /// Keep the bucket's policy, with whatever it grants to the former owner.
+        /// Keep the bucket's policy, ACL and lifecycle rules, which may grant access to the former
+        /// owner or delete the new one's objects.
         #[arg(long)]
-        keep_policy: bool,
+        keep_settings: bool,
     },
     /// Delete an empty bucket.
     Rm {
@@ -64,17 +65,26 @@ impl BucketCommand {
                         output::rows(list, &[("BUCKET", "bucket"), ("OWNER", "owner")])
                     });
                 }
-                BucketCommand::Chown { bucket, user, keep_policy } => {
+                BucketCommand::Chown { bucket, user, keep_settings } => {
                     let bucket = store.bucket(&bucket).await?;
                     nacre_s3::teams::require_level(&store).await?;
                     anyhow::ensure!(
                         bucket.record.setting(nacre_bucket::REPLICATION).is_none(),
                         "the bucket is replicated for its present owner: delete those rules first"
                     );
+                    let record = &bucket.record;
+                    let mut grants = record.acl.iter().flat_map(|acl| &acl.grants);
+                    let settings = [
+                        ("a policy", record.setting("policy").is_some()),
+                        ("an ACL for others", grants.any(|grant| grant.user != record.owner)),
+                        ("lifecycle rules", record.setting(nacre_bucket::LIFECYCLE).is_some()),
+                    ];
+                    let kept = Vec::from_iter(settings.iter().filter(|it| it.1).map(|it| it.0));
                     anyhow::ensure!(
-                        keep_policy || bucket.record.setting("policy").is_none(),
-                        "the bucket's policy may name its present owner: delete it, or add \
-                         --keep-policy"
+                        keep_settings || kept.is_empty(),
+                        "the bucket has {}, which would also apply to '{user}': review that, and \
+                         add --keep-settings",
+                        kept.join(" and ")
                     );
                     let reader = bucket.read_events().await?;
                     if reader.is_some_and(|it| it.subscription.kinds != 0)
