@@ -229,7 +229,10 @@ pub(super) async fn grow(kind: FileSystem, device: &Device, target: &Path) -> Re
     if output.code != 0 && output.err.contains("Permission denied to resize") {
         return Err(Refusal::new(Kind::InUse, offline_resize::advice(device).await?));
     }
-    output.success().map(drop).map_err(|failure| Refusal::new(Kind::InUse, failure.message))
+    let advice = "the next mount tries again";
+    let refusal =
+        |failure: Refusal| Refusal::new(Kind::InUse, format!("{}: {advice}", failure.message));
+    output.success().map(drop).map_err(refusal)
 }
 
 /// Programs get paths as words.

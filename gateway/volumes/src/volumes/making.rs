@@ -56,7 +56,9 @@ impl Catalogue {
             return invalid(format!("the source of '{}' is in another namespace", wanted.name));
         }
         let header_bytes = self.check_encryption(&wanted, origin.as_ref()).await?;
-        self.check_size(wanted.bytes_min).await?;
+        if origin.as_ref().is_none_or(|origin| origin.usable_bytes() < wanted.bytes_min) {
+            self.check_size(wanted.bytes_min).await?;
+        }
         let least = match (wanted.bytes_min, &origin) {
             (0, None) => SIZE_DEFAULT,
             (bytes, None) => bytes,

@@ -42,6 +42,8 @@ pub struct Objects {
 fn selector(of: Type) -> String {
     match of {
         Type::Custom(..) | Type::BackupSchedule | Type::RbdMirror => String::new(),
+        // Kubernetes copies the labels of our Services to the slices that it makes for them.
+        Type::EndpointSlice => format!("endpointslice.kubernetes.io/managed-by={MANAGER}"),
         _ => format!("{MANAGED_BY_LABEL}={MANAGER}"),
     }
 }

@@ -58,7 +58,9 @@ fn slice(context: &Context<'_>, service: &Value, pods: &[Value]) -> Option<Value
     };
     let pods = Vec::from_iter(pods.iter().filter(is_selected));
     let port = &pods.first()?["port"];
-    let named = items(&service["ports"]).iter().find(|it| it["targetPort"] == *port)?;
+    let reaching = items(&service["ports"]).iter().filter(|it| it["targetPort"] == *port);
+    let named = |it: &Value| json!({"name": text(&it["name"]), "port": port, "protocol": "TCP"});
+    let ports = Some(Vec::from_iter(reaching.map(named))).filter(|ports| !ports.is_empty())?;
     let is_of_family = |ip: &str| ip.contains(':') == (service["family"] == "IPv6");
     let ready = pods.iter().filter(|pod| pod["ip"].as_str().is_some_and(is_of_family));
     let endpoint = |pod: &&Value| json!({"addresses": [pod["ip"]], "nodeName": pod["node"], "conditions": {"ready": true}});
@@ -72,7 +74,7 @@ fn slice(context: &Context<'_>, service: &Value, pods: &[Value]) -> Option<Value
         "kind": "EndpointSlice",
         "metadata": metadata,
         "addressType": service["family"],
-        "ports": [{"name": text(&named["name"]), "port": port, "protocol": "TCP"}],
+        "ports": ports,
         "endpoints": Vec::from_iter(ready.map(endpoint)),
     }))
 }

@@ -79,7 +79,14 @@ pub async fn with_volumes(
             let handle = source.get("volumeHandle").unwrap_or(&source["snapshotHandle"]);
             add(content, &json!({"driver": spec["driver"], "volumeHandle": handle}));
         };
-        kubernetes.list(Type::VolumeSnapshotContent, "", &mut add).await?;
+        // An older role does not allow this. Then only the deletions wait, not the whole round.
+        if let Err(error) = kubernetes.list(Type::VolumeSnapshotContent, "", &mut add).await {
+            let pools = desired.pools.values_mut().map(|pool| &mut pool.volumes);
+            let filesystems = desired.filesystems.values_mut().map(|fs| &mut fs.volumes);
+            for list in pools.chain(filesystems).chain([&mut desired.volumes]) {
+                list.push(format!("any snapshots, which cannot be listed ({error:#})"));
+            }
+        }
     }
     Ok(desired)
 }
