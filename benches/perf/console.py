@@ -9,8 +9,9 @@ from test_browser import chromium
 
 OPEN = """
 const [place, done] = arguments, began = performance.now();
-const painted = () => done([performance.now() - began, document.querySelectorAll("tbody tr").length]);
-new MutationObserver((_, own) => (own.disconnect(), requestAnimationFrame(() => setTimeout(painted))))
+const rows = () => document.querySelectorAll("tbody tr").length;
+const paint = () => setTimeout(() => done([performance.now() - began, rows()]));
+new MutationObserver((_, own) => (own.disconnect(), requestAnimationFrame(paint)))
     .observe(document.getElementById("content"), {childList: true});
 location.hash = new URLSearchParams(place);
 """

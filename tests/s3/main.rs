@@ -297,6 +297,11 @@ fn users_and_roles_have_only_the_rights_of_their_policies() -> anyhow::Result<()
 }
 
 #[test]
+fn the_guides_to_websites_events_and_sign_on_work() -> anyhow::Result<()> {
+    with_own_gateways("guides")
+}
+
+#[test]
 fn events_outlast_kills_and_an_absent_receiver() -> anyhow::Result<()> {
     with_own_gateways("events")
 }

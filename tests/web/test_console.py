@@ -20,6 +20,7 @@ from selenium.webdriver.common.by import By
 import harness
 import test_browser
 from dashboard import ClusterTest, wait_for
+from test_access import ROOT
 from test_browser import HOSTILE, chromium
 
 UPLOAD_MIB = int(os.environ.get("CONSOLE_UPLOAD_MIB", 40))
@@ -29,6 +30,11 @@ needs_dex = unittest.skipUnless(shutil.which("dex"), "dex is not installed")
 def free_address():
     with socket.create_server(("127.0.0.1", 0)) as listener:
         return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+def last_command(page, replacements):
+    words = (ROOT / page).read_text().split("```")[-2].replace("\\\n", "").split()
+    return [replacements.get(word, word) for word in words]
 
 
 def listens(address):
@@ -59,7 +65,8 @@ class Console(ClusterTest):
         super().setUpClass()
         cls.keys = {name: cls.query("s3", "user", "create", name) for name in ("team", "rival")}
         cls.endpoint, console = free_address(), free_address()
-        cls.start(console, "nacre", "s3", "serve", "--listen", cls.endpoint, "--console", console)
+        addresses = {"127.0.0.1:7481": cls.endpoint, "127.0.0.1:7482": console}
+        cls.start(console, *last_command("docs/guide/s3-console.md", addresses))
         cls.url, cls.s3 = f"http://{console}/", cls.client("team")
         cls.client("rival").create_bucket(Bucket="secrets")
         cls.dashboard = cls.link(cls).split("/login")[0]
@@ -72,7 +79,8 @@ class Console(ClusterTest):
     @classmethod
     def start_dex(cls, address):
         """Its test connector signs in one user of the group `authors`."""
-        cls.issuer, secret, file = f"http://{address}", Path(cls.dir, "secret"), Path(cls.dir, "dex")
+        cls.issuer = f"http://{address}"
+        secret, file = Path(cls.dir, "secret"), Path(cls.dir, "dex")
         secret.write_text("s+cr=t")
         file.write_text(json.dumps(dict(
             issuer=cls.issuer, storage=dict(type="memory"), web=dict(http=address),
@@ -81,8 +89,8 @@ class Console(ClusterTest):
             staticClients=[dict(id="nacre", name="Nacre", secret=secret.read_text(),
                                 redirectURIs=[cls.url, f"{cls.dashboard}/openid"])])))
         cls.start(address, shutil.which("dex"), "serve", file)
-        cls.nacre("s3", "issuer", "add", cls.issuer, "--client-id=nacre", "--scope=groups",
-                  f"--client-secret-file={secret}")
+        own = {"https://sso.example.com": cls.issuer, "secret": str(secret)}
+        cls.nacre(*last_command("docs/guide/s3-sso.md", own)[1:])
         for account, group in ("team", "authors"), ("rival", "others"):
             iam = cls.client(account, "iam")
             made = iam.create_open_id_connect_provider(
@@ -141,11 +149,19 @@ class Console(ClusterTest):
         self.sees("Drop files")
         file = Path(self.dir, "a film+ü.bin")
         file.write_bytes(os.urandom(UPLOAD_MIB << 20))
-        self.script("window.steps = [], new MutationObserver(all => steps.push(all[0].target.position))"
+        self.script("window.steps = [], new MutationObserver(all => "
+                    "steps.push(all[0].target.position))"
                     ".observe(uploads, {subtree: true, attributeFilter: ['value']})")
         for kind in "dragEnter", "dragOver", "drop":
-            self.browser.execute_cdp_cmd("Input.dispatchDragEvent", dict(
-                type=kind, x=600, y=400, data=dict(items=[], files=[str(file)], dragOperationsMask=1)))
+            self.browser.execute_cdp_cmd(
+                "Input.dispatchDragEvent",
+                dict(
+                    type=kind,
+                    x=600,
+                    y=400,
+                    data=dict(items=[], files=[str(file)], dragOperationsMask=1),
+                ),
+            )
         self.sees(file.name, "table")
         self.assertTrue(any(0 < step < 1 for step in self.script("steps")))
         self.photograph("folder")
@@ -166,7 +182,9 @@ class Console(ClusterTest):
     def test_names_stay_text_and_no_object_is_rendered(self):
         self.s3.create_bucket(Bucket="pages")
         self.s3.put_bucket_versioning(Bucket="pages", VersioningConfiguration={"Status": "Enabled"})
-        page = dict(Bucket="pages", ContentType="text/html", ACL="public-read", Metadata={"a": HOSTILE})
+        page = dict(
+            Bucket="pages", ContentType="text/html", ACL="public-read", Metadata={"a": HOSTILE}
+        )
         for key, body in ("page", "x"), (f"../{HOSTILE}", "old"), (f"../{HOSTILE}", "newer"):
             self.s3.put_object(Key=key, Body=body, **page)
         self.sign_in()
@@ -178,19 +196,23 @@ class Console(ClusterTest):
         self.photograph("object")
         self.assertEqual(urlopen(self.share()).read(), b"old")
         self.assertRaisesRegex(HTTPError, "403", urlopen, f"{self.url}pages/page")
-        bearer = {"Authorization": self.script("'Bearer ' + JSON.parse(sessionStorage.session).bearer")}
+        bearer = {"Authorization": self.script(
+            "'Bearer ' + JSON.parse(sessionStorage.session).bearer")}
         headers = urlopen(Request(f"{self.url}pages/page", headers=bearer)).headers
         self.assertEqual(headers["Content-Disposition"], "attachment")
         self.assertIn("sandbox", headers["Content-Security-Policy"])
-        self.click("pages/"), self.click("Delete", "//tr[contains(., '../')]"), self.fill("word", "delete\n")
-        wait_for("the folder to go", lambda: len(self.s3.list_objects(Bucket="pages")["Contents"]) == 1)
+        self.click("pages/"), self.click("Delete", "//tr[contains(., '../')]")
+        self.fill("word", "delete\n")
+        wait_for(
+            "the folder to go", lambda: len(self.s3.list_objects(Bucket="pages")["Contents"]) == 1
+        )
         self.assertEqual(self.s3.get_object(Bucket="pages", Key="page")["Body"].read(), b"x")
 
     def test_settings_and_keys_are_edited(self):
         self.s3.create_bucket(Bucket="rules")
         self.sign_in()
         self.click("rules"), self.click("Settings")
-        for name, said in ("policy", "Invalid principal"), ("lifecycle", "Saved"), ("cors", "Saved"):
+        for name, said in dict(policy="Invalid principal", lifecycle="Saved", cors="Saved").items():
             card = f"//div[textarea/@name='{name}']"
             self.click("Insert", card), self.click("Save", card)
             self.find(f"{card}//output[starts-with(., '{said}')]")

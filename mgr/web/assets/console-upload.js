@@ -80,7 +80,7 @@ export async function upload(folder, files) {
       const send = () => put(folder + name, file, (bytes) => (bar.value = done + bytes), stop.signal, replaces);
       // The first request spares an upload in vain. The condition decides.
       const exists = (!replaces && await s3("HEAD", folder + name).catch(() => null)) ||
-        await send().then(() => false, (error) => error.status === 412 || Promise.reject(error));
+        !await send().then(() => true).catch((error) => error.status !== 412 && Promise.reject(error));
       if (exists) {
         replaces = !!await ask(`${name} exists`, "Replace", "Replace it, and any others of this upload that exist?");
         if (!replaces) throw new Error(`${name} exists.`);

@@ -25,7 +25,9 @@ class Edges(Served):
             self.put(key, key.encode(), **PUBLIC)
         self.put("private"), self.put("link", WebsiteRedirectLocation="/a", **PUBLIC)
         self.assertIn("NoSuchWebsiteConfiguration", self.visit("/")[1])
-        rule = dict(Condition=dict(KeyPrefixEquals="old/"), Redirect=dict(ReplaceKeyPrefixWith="new/"))
+        rule = dict(
+            Condition=dict(KeyPrefixEquals="old/"), Redirect=dict(ReplaceKeyPrefixWith="new/")
+        )
         site = dict(IndexDocument=dict(Suffix="index.html"), ErrorDocument=dict(Key="404.html"))
         self.ask("put_bucket_website", WebsiteConfiguration=site | dict(RoutingRules=[rule]))
         for path, expected in {
@@ -45,7 +47,8 @@ class Edges(Served):
             self.refused("InvalidArgument", "put_bucket_website", WebsiteConfiguration=site | bad)
 
     def test_a_read_is_refused_only_for_what_would_change_its_answer(self):
-        self.put("k", Metadata={"shade": "<blue>"}, **PUBLIC), self.put("p", Metadata={"a": "hidden"})
+        self.put("k", Metadata={"shade": "<blue>"}, **PUBLIC)
+        self.put("p", Metadata={"a": "hidden"})
         self.ask("put_bucket_acl", **PUBLIC)
         send, idle = self.gateway.send, {"x-amz-object-lock-mode": "GOVERNANCE"}
         for query in "d587bbd6", "v2", "download", "utm_term=", "a=%E9":
@@ -53,8 +56,12 @@ class Edges(Served):
         for path in "/k?torrent", "?logging", "?start-after=k":
             self.assertEqual(send("GET", f"/{self.bucket}{path}")[0], 501)
         listing = send("GET", f"/{self.bucket}?list-type=2&metadata=true&_=1")[1].decode()
-        self.assertTrue("<X-Amz-Meta-Shade>&lt;blue" in listing and "hidden" not in listing, listing)
-        self.assertEqual([send("HEAD", path)[0] for path in ("/", "/minio/health/live")], [200, 200])
+        self.assertTrue(
+            "<X-Amz-Meta-Shade>&lt;blue" in listing and "hidden" not in listing, listing
+        )
+        self.assertEqual(
+            [send("HEAD", path)[0] for path in ("/", "/minio/health/live")], [200, 200]
+        )
 
     def test_deployment_tools_get_the_replies_that_they_match(self):
         region = dict(CreateBucketConfiguration={"LocationConstraint": "eu-central-1"})
@@ -64,8 +71,13 @@ class Edges(Served):
         self.refused("BucketAlreadyOwnedByYou", "create_bucket")
         with self.assertRaisesRegex(Exception, "An Object Lock configuration is present"):
             self.ask("put_bucket_versioning", VersioningConfiguration={"Status": "Suspended"})
-        self.ask("put_object_lock_configuration", ObjectLockConfiguration=dict(
-            ObjectLockEnabled="Enabled", Rule={"DefaultRetention": dict(Mode="COMPLIANCE", Days=1)}))
+        self.ask(
+            "put_object_lock_configuration",
+            ObjectLockConfiguration=dict(
+                ObjectLockEnabled="Enabled",
+                Rule={"DefaultRetention": dict(Mode="COMPLIANCE", Days=1)},
+            ),
+        )
         status = {"success_action_status": "201"}
         form = self.s3.generate_presigned_post(self.bucket, "k", status, [dict(status)])
         self.assertIn(f">{self.gateway.endpoint}/{self.bucket}/k<",

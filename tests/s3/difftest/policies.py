@@ -93,7 +93,9 @@ def main(own, seeds):
     iam.create_user(UserName="bob"), iam.create_group(GroupName="staff")
     iam.add_user_to_group(UserName="bob", GroupName="staff")
     made = iam.create_access_key(UserName="bob")["AccessKey"]
-    users = dict(zip(ports, [(made["AccessKeyId"], made["SecretAccessKey"]), ("bob", "not-secret")]))
+    users = dict(
+        zip(ports, [(made["AccessKeyId"], made["SecretAccessKey"]), ("bob", "not-secret")])
+    )
     mc("user add peer bob not-secret"), mc("group add peer staff bob")
     roots, tokens = ({port: client(port, *how(port)) for port in ports}
                      for how in (lambda _: ["s3"], lambda port: ["sts", users[port]]))
@@ -118,7 +120,7 @@ def main(own, seeds):
             session = [made[name] for name in ("AccessKeyId", "SecretAccessKey", "SessionToken")]
             keys[port] = dict(bucket=None, user=users[port], session=session)
         for sender, count in ("bucket", 12), ("user", 16), ("session", 12):
-            # Deletes come last, because the bucket's policy can keep its owner from restoring a key.
+            # Deletes come last: the bucket's policy can keep its owner from restoring a key.
             asked = sorted((request(rng) for _ in range(count)), key=lambda it: it[0] == "DELETE")
             for method, path, agent in asked:
                 both = [is_allowed(port, keys[port][sender], method, f"/data{path}", agent)

@@ -186,8 +186,7 @@ fn a_bucket_is_created_with_its_tags() {
             let tag = |at| format!("<Tag><Key>{at}</Key><Value>{value}</Value></Tag>");
             let tags: String = (0..count).map(tag).collect();
             let body = format!(
-                "<CreateBucketConfiguration><LocationConstraint>eu</LocationConstraint>\
-                 <Tags>{tags}</Tags></CreateBucketConfiguration>"
+                "<CreateBucketConfiguration><Tags>{tags}</Tags></CreateBucketConfiguration>"
             );
             put(path, body)
         };
@@ -198,13 +197,13 @@ fn a_bucket_is_created_with_its_tags() {
             for _ in ["first", "repeated"] {
                 alice.ok(create(path, count, &value)).await;
             }
-            alice.refused(create(path, count, "other"), "BucketAlreadyExists").await;
+            alice.refused(create(path, count, "other"), "BucketAlreadyOwnedByYou").await;
             let tags = alice.ok(get(&format!("{path}?tagging"))).await;
             assert_eq!(tags.elements("Value"), vec![value.clone(); count]);
         }
         alice.ok(create("/none", 0, "")).await;
         alice.refused(get("/none?tagging"), "NoSuchTagSet").await;
         let enforced = put("/none", "").header("x-amz-object-ownership", "BucketOwnerEnforced");
-        alice.refused(enforced, "BucketAlreadyExists").await;
+        alice.refused(enforced, "BucketAlreadyOwnedByYou").await;
     });
 }
