@@ -25,6 +25,9 @@ rules:
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [list]
+- apiGroups: [snapshot.storage.k8s.io]
+  resources: [volumesnapshotcontents]
+  verbs: [list]
 - apiGroups: [storage.k8s.io]
   resources: [csidrivers]
   verbs: [get, list, watch]
@@ -88,7 +91,7 @@ rules:
   verbs: [get, list, watch, delete]
 - apiGroups: [""]
   resources: [events]
-  verbs: [create]
+  verbs: [list, create]
 - apiGroups: [monitoring.coreos.com]
   resources: [servicemonitors, prometheusrules]
   verbs: [get, list, create, patch, delete]
@@ -221,6 +224,19 @@ metadata:
 subjects:
 - {kind: ServiceAccount, name: nacre-csi-controller, namespace: nacre}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: nacre-csi-controller}
+---
+# GKE admits pods of these priorities only in a namespace that has a quota for them.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: nacre-critical-pods
+  namespace: nacre
+  annotations: {helm.sh/resource-policy: keep}
+spec:
+  hard: {pods: 1M}
+  scopeSelector:
+    matchExpressions:
+    - {scopeName: PriorityClass, operator: In, values: [system-node-critical, system-cluster-critical]}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -408,6 +424,10 @@ spec:
                           description: "`Equal`, which is the default, or `Exists`."
                           nullable: true
                           type: string
+                        tolerationSeconds:
+                          description: Seconds after which a pod leaves a node that has a `NoExecute` taint.
+                          nullable: true
+                          type: integer
                         value:
                           description: Value of the taint.
                           nullable: true
@@ -426,6 +446,132 @@ spec:
                 description: CPU and memory of the daemons.
                 nullable: true
                 properties:
+                  agent:
+                    description: Of the agent on each node.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiController:
+                    description: Of the CSI controller.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiKeeper:
+                    description: Of the keeper on each node. It applies when you delete that pod.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiNode:
+                    description: Of the daemon that serves all I/O of a node's volumes.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiSidecar:
+                    description: Of each of the CSI controller's sidecars.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  dashboard:
+                    description: Of the dashboard.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  mds:
+                    description: Of each metadata server whose file system sets none.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   mon:
                     description: CPU and memory of each monitor.
                     nullable: true
@@ -446,6 +592,24 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   osd:
                     description: CPU and memory of each OSD.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  toolbox:
+                    description: Of the toolbox.
                     nullable: true
                     properties:
                       limits:

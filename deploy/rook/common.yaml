@@ -25,6 +25,9 @@ rules:
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [list]
+- apiGroups: [snapshot.storage.k8s.io]
+  resources: [volumesnapshotcontents]
+  verbs: [list]
 - apiGroups: [storage.k8s.io]
   resources: [csidrivers]
   verbs: [get, list, watch]
@@ -108,7 +111,11 @@ rules:
   verbs: [get, list, watch, delete]
 - apiGroups: [""]
   resources: [events]
-  verbs: [create]
+  verbs: [list, create]
+# For Services that select the dashboard or a gateway by Rook's labels.
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list, watch, create, patch, delete]
 - apiGroups: [monitoring.coreos.com]
   resources: [servicemonitors, prometheusrules]
   verbs: [get, list, create, patch, delete]
@@ -246,6 +253,19 @@ metadata:
 subjects:
 - {kind: ServiceAccount, name: rook-ceph-csi-controller, namespace: rook-ceph}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rook-ceph-csi-controller}
+---
+# GKE admits pods of these priorities only in a namespace that has a quota for them.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: rook-ceph-critical-pods
+  namespace: rook-ceph
+  annotations: {helm.sh/resource-policy: keep}
+spec:
+  hard: {pods: 1M}
+  scopeSelector:
+    matchExpressions:
+    - {scopeName: PriorityClass, operator: In, values: [system-node-critical, system-cluster-critical]}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -433,6 +453,10 @@ spec:
                           description: "`Equal`, which is the default, or `Exists`."
                           nullable: true
                           type: string
+                        tolerationSeconds:
+                          description: Seconds after which a pod leaves a node that has a `NoExecute` taint.
+                          nullable: true
+                          type: integer
                         value:
                           description: Value of the taint.
                           nullable: true
@@ -451,6 +475,132 @@ spec:
                 description: CPU and memory of the daemons.
                 nullable: true
                 properties:
+                  agent:
+                    description: Of the agent on each node.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiController:
+                    description: Of the CSI controller.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiKeeper:
+                    description: Of the keeper on each node. It applies when you delete that pod.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiNode:
+                    description: Of the daemon that serves all I/O of a node's volumes.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiSidecar:
+                    description: Of each of the CSI controller's sidecars.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  dashboard:
+                    description: Of the dashboard.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  mds:
+                    description: Of each metadata server whose file system sets none.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   mon:
                     description: CPU and memory of each monitor.
                     nullable: true
@@ -471,6 +621,24 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   osd:
                     description: CPU and memory of each OSD.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  toolbox:
+                    description: Of the toolbox.
                     nullable: true
                     properties:
                       limits:
@@ -1794,6 +1962,10 @@ spec:
                           description: "`Equal`, which is the default, or `Exists`."
                           nullable: true
                           type: string
+                        tolerationSeconds:
+                          description: Seconds after which a pod leaves a node that has a `NoExecute` taint.
+                          nullable: true
+                          type: integer
                         value:
                           description: Value of the taint.
                           nullable: true
@@ -1812,6 +1984,132 @@ spec:
                 description: CPU and memory of the daemons.
                 nullable: true
                 properties:
+                  agent:
+                    description: Of the agent on each node.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiController:
+                    description: Of the CSI controller.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiKeeper:
+                    description: Of the keeper on each node. It applies when you delete that pod.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiNode:
+                    description: Of the daemon that serves all I/O of a node's volumes.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiSidecar:
+                    description: Of each of the CSI controller's sidecars.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  dashboard:
+                    description: Of the dashboard.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  mds:
+                    description: Of each metadata server whose file system sets none.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   mon:
                     description: CPU and memory of each monitor.
                     nullable: true
@@ -1832,6 +2130,24 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   osd:
                     description: CPU and memory of each OSD.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  toolbox:
+                    description: Of the toolbox.
                     nullable: true
                     properties:
                       limits:

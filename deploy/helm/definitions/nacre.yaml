@@ -184,6 +184,10 @@ spec:
                           description: "`Equal`, which is the default, or `Exists`."
                           nullable: true
                           type: string
+                        tolerationSeconds:
+                          description: Seconds after which a pod leaves a node that has a `NoExecute` taint.
+                          nullable: true
+                          type: integer
                         value:
                           description: Value of the taint.
                           nullable: true
@@ -202,6 +206,132 @@ spec:
                 description: CPU and memory of the daemons.
                 nullable: true
                 properties:
+                  agent:
+                    description: Of the agent on each node.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiController:
+                    description: Of the CSI controller.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiKeeper:
+                    description: Of the keeper on each node. It applies when you delete that pod.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiNode:
+                    description: Of the daemon that serves all I/O of a node's volumes.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  csiSidecar:
+                    description: Of each of the CSI controller's sidecars.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  dashboard:
+                    description: Of the dashboard.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  mds:
+                    description: Of each metadata server whose file system sets none.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   mon:
                     description: CPU and memory of each monitor.
                     nullable: true
@@ -222,6 +352,24 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   osd:
                     description: CPU and memory of each OSD.
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Maximum amounts, as in a pod.
+                        nullable: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: Reserved amounts, as in a pod.
+                        nullable: true
+                        type: object
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  toolbox:
+                    description: Of the toolbox.
                     nullable: true
                     properties:
                       limits:
