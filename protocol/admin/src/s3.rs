@@ -59,7 +59,8 @@ pub struct Report {
 }
 
 /// The buckets whose events wait for a webhook. The delivering gateway repeats it while any do.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct ReportEvents {
     pub pool: String,
     pub delayed: Vec<String>,

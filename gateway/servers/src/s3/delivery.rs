@@ -80,7 +80,8 @@ async fn lead(store: &Store) -> Result<()> {
         while tasks.try_join_next().is_some() {}
         sleep(LIST_PERIOD).await;
         let delayed = own.problems.borrow().values().take(PROBLEMS_REPORTED_MAX).cloned().collect();
-        let report = ReportEvents { pool: nacre_s3::pool_name(store.pool()), delayed };
+        let mut report = ReportEvents::default();
+        (report.pool, report.delayed) = (nacre_s3::pool_name(store.pool()), delayed);
         // Events are delivered without a quorum too.
         let _ = store.pool().cluster().ask_within(&report, LIST_PERIOD).await;
     }
