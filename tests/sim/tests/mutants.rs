@@ -83,6 +83,7 @@ const QUICK: &[&str] = &[
     "quota-epochs-not-moved",
     "growth-unchecked",
     "parts-uncounted",
+    "events-not-moved",
     "answered-early",
     "undurable-shown",
     "redo-reversed",
