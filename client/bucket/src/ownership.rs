@@ -39,6 +39,9 @@ impl Bucket {
         self.store.overtake_quota(account, &self.record.owner).await?;
         self.unsubscribe_others(account).await?;
         let edit = |record: &mut BucketRecord| {
+            if record.acl != self.record.acl {
+                return false;
+            }
             let old = std::mem::replace(&mut record.owner, account.into());
             let former = record.former_owners().chain([&*old]).filter(|name| *name != account);
             record.set(FORMER_OWNERS, Some(Vec::from_iter(former).join(" ")));
@@ -51,7 +54,8 @@ impl Bucket {
                 .all(|it| it.name == FORMER_OWNERS || self.record.settings.contains(it))
         };
         if self.record.owner != account && !self.change(edit).await? {
-            return Err(Error::busy(&format!("bucket '{}'", self.name)));
+            let what = format!("bucket '{}', whose notifications have ended,", self.name);
+            return Err(Error::busy(&what));
         }
         // The former owner may have subscribed again just before the change.
         self.unsubscribe_others(account).await?;
