@@ -205,7 +205,7 @@ pub struct Mds {
     graces: BTreeMap<u64, grace::Grace>,
     /// Sessions whose queued change has failed in this step, with the errno.
     failed_queues: BTreeMap<u64, u32>,
-    /// The writer of each file that the replayed journal names, until all clients have reconnected.
+    /// The writer of each open file in the replayed journal, until all clients have reconnected.
     former_writers: BTreeMap<u64, u64>,
     losses: losses::Losses,
     sizes: size_recovery::SizeRecovery,

@@ -7,6 +7,7 @@ use super::naming::Subject;
 use super::{Effect, Mds, Request, Wait};
 use crate::paths::Paths;
 use crate::place::{Place, key};
+use crate::usage;
 use nacre_admin::fs_clients::LOSS_PREFIX;
 use nacre_types::{Instant, Outbox};
 use nacre_wire::errno::{EDQUOT, EIO, ENOSPC, EROFS};
@@ -166,18 +167,14 @@ impl Mds {
     pub(super) fn log_eviction_loss(&mut self, id: u64, out: &mut Outbox<Effect>) {
         let is_complete = !self.holds.is_absent(id);
         let mut files: BTreeSet<u64> = self.holds.all(id, FsHold::Shared).into_iter().collect();
-        if !is_complete {
-            // It has not said what it holds. The journal and blocked requests show some of it.
-            files.extend(self.former_writers.iter().filter(|one| *one.1 == id).map(|one| *one.0));
-            let waits = self.waits.keys();
-            let blocked: Vec<u64> = waits
-                .filter_map(|wait| if let Wait::Inode(ino) = wait { Some(*ino) } else { None })
-                .collect();
-            for ino in blocked {
-                let (inode, ..) = self.try_out(0, |view| view.inode(ino));
-                files.extend(inode.is_ok_and(|inode| inode.writer == id).then_some(ino));
-            }
-        } else if files.is_empty() {
+        if !is_complete && !self.add_unfinished_files(id, &mut files) {
+            let text = format!(
+                "{} did not return after the failover. No file is known to have been open for \
+                 writing, but a write in its last second may be missing",
+                self.describe(id)
+            );
+            return out.push(Effect::ClusterLog { level: LogLevel::Warning, text });
+        } else if is_complete && files.is_empty() {
             return;
         }
         let count = files.len();
@@ -185,6 +182,28 @@ impl Mds {
         let more = count - files.len();
         let loss = Loss::Evicted { client: self.describe(id), files, more, is_complete };
         self.name_files(Subject::Loss(loss), out);
+    }
+
+    /// Adds what an absent client was writing, as far as the stored state shows. Closing a file
+    /// sets its limit to its size. Returns whether anything suggests a loss.
+    fn add_unfinished_files(&mut self, id: u64, files: &mut BTreeSet<u64>) -> bool {
+        let reserving = self.try_out(0, usage::reserving_files).0.unwrap_or_default();
+        files.extend(self.former_writers.iter().filter(|one| *one.1 == id).map(|one| *one.0));
+        let waits = self.waits.keys();
+        let blocked =
+            waits.filter_map(|wait| if let Wait::Inode(ino) = wait { Some(*ino) } else { None });
+        let mut may_have_lost = self.sessions.get(&id).is_some_and(|one| one.early.is_some());
+        for ino in reserving.into_iter().chain(blocked).collect::<BTreeSet<_>>() {
+            match self.try_out(0, |view| view.inode(ino)).0 {
+                Ok(inode) if inode.writer == id && inode.limit > inode.size => {
+                    _ = files.insert(ino)
+                }
+                Ok(_) => {}
+                // Its inode is not loaded, so its writer is unknown.
+                Err(_) => may_have_lost = true,
+            }
+        }
+        may_have_lost || !files.is_empty()
     }
 
     /// The files to name: those that may grow, then others that are open, then a few closed ones.

@@ -155,7 +155,9 @@ impl Mds {
             return;
         };
         match value.and_then(|bytes| FsInode::decode(bytes.clone()).ok()) {
-            Some(inode) if inode.writer != 0 => self.former_writers.insert(ino, inode.writer),
+            Some(inode) if inode.writer != 0 && inode.limit > inode.size => {
+                self.former_writers.insert(ino, inode.writer)
+            }
             _ => self.former_writers.remove(&ino),
         };
     }

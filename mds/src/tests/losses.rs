@@ -78,6 +78,19 @@ fn an_eviction_names_the_files_that_were_being_written() {
 }
 
 #[test]
+fn a_power_cut_after_all_files_were_closed_reports_no_loss() {
+    let mut world = World::new(3, 1);
+    let ino = nested_file(&mut world);
+    world.ask(0, FsOp::Written(FsWritten { ino, clean: true, ..FsWritten::default() }));
+    world.clients[0].silent = true;
+    world.crash();
+    run_for(&mut world, 40);
+    assert_eq!(world.objects.evicted.len(), 1);
+    assert!(losses(&world).is_empty(), "{:?}", world.cluster_log);
+    assert!(world.cluster_log.iter().any(|line| line.contains("did not return")));
+}
+
+#[test]
 fn a_live_client_that_keeps_a_recalled_capability_is_reported() {
     let mut world = World::new(4, 2);
     let ino = make(&mut world, 0, "a").seen[1].inode.ino;
