@@ -256,6 +256,11 @@ fn look_later(
         }
         LaterQuestion::GetRootKeys(asked) => told(asked, &s3::root_keys(state, &asked.pool)?),
         LaterQuestion::S3ReportEvents(asked) => told(asked, &()),
+        LaterQuestion::ReportDeadMounts(asked) => told(asked, &()),
+        LaterQuestion::GetRecoveryKey(asked) => {
+            let key = crate::RecoveryKey::of(state.authority().1).to_string();
+            told(asked, &nacre_admin::keys::RecoveryKeyText::new(key))
+        }
         LaterQuestion::RemoteLs(asked) => told(asked, &job::remotes(state)),
         LaterQuestion::RemoteGet(asked) => told(asked, &job::remote(state, context, &asked.id)?),
         _ => Err(Failure::invalid(format!(

@@ -42,6 +42,17 @@ impl Query {
             {
                 Ok(())
             }
+            Query::Later(LaterQuestion::ReportDeadMounts(report))
+                if super::s3::is_gateway(state, entity, &report.pool) =>
+            {
+                Ok(())
+            }
+            // A daemon's key is on a disk, which must not unlock the others.
+            Query::Later(question @ LaterQuestion::GetRecoveryKey(_))
+                if !matches!(entity, EntityName::Client(_)) =>
+            {
+                Err(super::refused(entity, question.rules()))
+            }
             // Its answer depends on the sender, who need only be known.
             Query::Later(question @ LaterQuestion::GetDiskKeys(_)) => {
                 super::has_right(state, entity, question.rules()).map(drop)

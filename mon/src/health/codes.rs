@@ -362,4 +362,8 @@ codes! {
         "A monitor reaches a daemon over TCP, but not over UDP"
         "Connections take a little longer to open, and failures to notice"
         "open the same ports for UDP, or run `nacre config set mon mon_warn_on_udp_blocked false`";
+    VOLUME_MOUNT_DEAD Warning "guide/kubernetes-volumes.md#dead-mounts"
+        "A Kubernetes pod has a mount of a volume whose device or session has ended"
+        "The pod gets I/O errors until it is created again"
+        "delete the pod; its replacement gets a new mount";
 }

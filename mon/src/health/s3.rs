@@ -1,4 +1,4 @@
-//! What S3 gateways report.
+//! What S3 gateways and the CSI controller report.
 
 use super::{Found, codes};
 use crate::commands::Context;
@@ -35,7 +35,12 @@ pub(super) fn reported(context: &Context<'_>, found: &mut Found) {
         (
             &codes::S3_EVENTS_DELAYED,
             "S3 events cannot be delivered",
-            reports.delayed_events(context.now),
+            reports.events.current(context.now),
+        ),
+        (
+            &codes::VOLUME_MOUNT_DEAD,
+            "pods get I/O errors from their volumes",
+            context.memory.dead_mounts.current(context.now),
         ),
         (&codes::S3_GC_FAILED, "S3 garbage collection fails in some buckets", items(failed)),
         (&codes::S3_GC_STALE, "S3 garbage collection is overdue", items(stale)),

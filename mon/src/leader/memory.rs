@@ -11,7 +11,7 @@ pub(crate) use moves::has_peered;
 use super::failure::Reports;
 use super::mds_reports::MdsReports;
 use super::mds_work::Servers;
-use super::s3_reports::S3Reports;
+use super::s3_reports::{PoolFindings, S3Reports};
 use super::slow_disks::SlowDisks;
 use crate::pg_count::{SPLITTING, autoscaler::Autoscaler};
 use crate::service::Service;
@@ -132,6 +132,7 @@ pub(crate) struct Memory {
     pub servers: Servers,
     pub mds_reports: MdsReports,
     pub s3_reports: S3Reports,
+    pub dead_mounts: PoolFindings,
     pub progress: crate::plans::progress::Tracker,
     /// Each pool's PG count in the last map that was followed.
     pg_counts: BTreeMap<PoolId, u32>,
@@ -177,6 +178,7 @@ impl Memory {
             servers: Servers::new(now),
             mds_reports: MdsReports::default(),
             s3_reports: S3Reports::default(),
+            dead_mounts: PoolFindings::default(),
             progress: Default::default(),
             pg_counts: BTreeMap::new(),
             remapped: BTreeMap::new(),

@@ -1,7 +1,7 @@
 //! The problems that S3 gateways report. They are kept in the leader's memory only: gateways repeat
 //! them, so a new leader knows them within seconds.
 
-use nacre_admin::s3::{Report, ReportEvents};
+use nacre_admin::s3::Report;
 use nacre_admin::text::printable;
 use nacre_maps::OsdMap;
 use nacre_types::Instant;
@@ -20,7 +20,24 @@ pub(crate) struct S3Reports {
     pools: BTreeMap<String, (Instant, Report)>,
     /// Each is about one gateway.
     certificates: BTreeMap<String, Instant>,
-    events: BTreeMap<String, (Instant, Vec<String>)>,
+    pub events: PoolFindings,
+}
+
+/// The latest list of findings that a client of each pool has sent.
+#[derive(Clone, Default)]
+pub(crate) struct PoolFindings(BTreeMap<String, (Instant, Vec<String>)>);
+
+impl PoolFindings {
+    pub fn receive(&mut self, now: Instant, map: &OsdMap, pool: &str, items: &[String]) {
+        let named = |item| printable(&format!("pool '{pool}': {item}"), ITEM_BYTES_MAX);
+        self.0.insert(pool.into(), (now, items.iter().take(ITEMS_MAX).map(named).collect()));
+        self.0.retain(|pool, _| map.pool_by_name(pool).is_some());
+    }
+
+    pub fn current(&self, now: Instant) -> Vec<String> {
+        let fresh = self.0.values().filter(|(at, _)| now.since(*at) < VALID_FOR);
+        fresh.flat_map(|(_, items)| items.clone()).collect()
+    }
 }
 
 impl S3Reports {
@@ -47,20 +64,6 @@ impl S3Reports {
             ..*report
         };
         self.pools.insert(report.pool.clone(), (now, report));
-    }
-
-    pub fn receive_events(&mut self, now: Instant, map: &OsdMap, report: &ReportEvents) {
-        let named = |item| printable(&format!("pool '{}': {item}", report.pool), ITEM_BYTES_MAX);
-        self.events.insert(
-            report.pool.clone(),
-            (now, report.delayed.iter().take(ITEMS_MAX).map(named).collect()),
-        );
-        self.events.retain(|pool, _| map.pool_by_name(pool).is_some());
-    }
-
-    pub fn delayed_events(&self, now: Instant) -> Vec<String> {
-        let fresh = self.events.values().filter(|(at, _)| now.since(*at) < VALID_FOR);
-        fresh.flat_map(|(_, items)| items.clone()).collect()
     }
 
     pub fn pools(&self, now: Instant) -> impl Iterator<Item = &Report> {

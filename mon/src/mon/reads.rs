@@ -92,10 +92,15 @@ impl Mon {
         if let (Ok(()), Some(Question::S3Report(report))) = (&permitted, question) {
             leader.memory.s3_reports.receive(now, &self.service.osdmap, report);
         }
-        if let (Ok(()), Some(nacre_admin::table::LaterQuestion::S3ReportEvents(report))) =
-            (&permitted, read.question.later())
-        {
-            leader.memory.s3_reports.receive_events(now, &self.service.osdmap, report);
+        let (memory, map) = (&mut leader.memory, &self.service.osdmap);
+        match read.question.later().filter(|_| permitted.is_ok()) {
+            Some(nacre_admin::table::LaterQuestion::S3ReportEvents(report)) => {
+                memory.s3_reports.events.receive(now, map, &report.pool, &report.delayed);
+            }
+            Some(nacre_admin::table::LaterQuestion::ReportDeadMounts(report)) => {
+                memory.dead_mounts.receive(now, map, &report.pool, &report.mounts);
+            }
+            _ => {}
         }
         let frame = Frame {
             now,

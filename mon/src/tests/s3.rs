@@ -176,3 +176,25 @@ fn undelivered_events_show_in_health() {
         assert_eq!(check(&mut world, "S3_EVENTS_DELAYED").is_empty(), delayed.is_empty());
     }
 }
+
+#[test]
+fn dead_mounts_show_in_health_only_if_a_manager_of_the_pool_reports_them() {
+    let mut world = with_gateway();
+    for (pool, mounts) in [("q", vec!["pod a"]), ("p", vec!["pod a"]), ("p", vec![])] {
+        let report = json!({"prefix": "mounts report-dead", "pool": pool, "mounts": mounts});
+        assert_eq!(code(&mut world, GATEWAY, &report) == 0, pool == "p");
+        let is_shown = !check(&mut world, "VOLUME_MOUNT_DEAD").is_empty();
+        assert_eq!(is_shown, pool == "p" && !mounts.is_empty());
+    }
+}
+
+#[test]
+fn only_an_administrator_gets_the_recovery_key() {
+    let (mut world, get) = (with_gateway(), json!({"prefix": "recovery-key get"}));
+    add_entity(&mut world, "client.writer", "allow rw", "allow *");
+    for entity in [GATEWAY, "client.writer", "osd.0"] {
+        assert_eq!(code(&mut world, entity, &get), ErrorCode::NotPermitted as i32, "{entity}");
+    }
+    let reply = world.command_as("client.admin", 0, get, b"");
+    assert!(crate::RecoveryKey::find(&reply.json).is_some());
+}

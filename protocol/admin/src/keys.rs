@@ -141,3 +141,24 @@ pub struct RotateDiskKeys {
     pub osds: Vec<u32>,
     pub secret: Option<String>,
 }
+
+/// Returns the key to the OSDs' copy of the monitors' state.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GetRecoveryKey {}
+
+/// The reply to [`GetRecoveryKey`].
+#[derive(Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RecoveryKeyText {
+    pub key: String,
+}
+
+impl RecoveryKeyText {
+    /// The reply with this key.
+    pub fn new(key: String) -> RecoveryKeyText {
+        RecoveryKeyText { key }
+    }
+}
+
+impl Answer for RecoveryKeyText {}

@@ -33,6 +33,7 @@ pub mod job;
 #[doc(hidden)]
 pub mod keys;
 pub mod mon;
+pub mod mounts;
 pub mod mute;
 pub mod osd;
 pub mod osd_daemon;

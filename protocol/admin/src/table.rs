@@ -296,6 +296,8 @@ commands! {
         "disk-key get"                     ALL   MUM GetDiskKeys(keys::GetDiskKeys) -> keys::DiskKeys;
         "s3 root-keys"                     ALL   MUM GetRootKeys(keys::GetRootKeys) -> keys::RootKeys;
         "s3 report-events"                 ALL   MUM S3ReportEvents(s3::ReportEvents) -> ();
+        "mounts report-dead"               ALL   MUM ReportDeadMounts(crate::mounts::ReportDead) -> ();
+        "recovery-key get"                 ALL   MUM GetRecoveryKey(keys::GetRecoveryKey) -> keys::RecoveryKeyText;
     }
 }
 
