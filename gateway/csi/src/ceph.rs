@@ -38,10 +38,12 @@ impl Compatibility {
         crate::check::map("parameters", given)?;
         let mut rest = given.clone();
         match rest.remove(CLUSTER_ID) {
-            Some(id) if !self.cluster_ids.contains(&id) => Err(Refused::invalid(format!(
-                "{CLUSTER_ID} {id:?} is not the cluster of this driver: omit it, or use one of {:?}",
-                self.cluster_ids
-            ))),
+            Some(id) if !self.cluster_ids.iter().any(|own| own == split_id(&id).0) => {
+                Err(Refused::invalid(format!(
+                    "{CLUSTER_ID} {id:?} is not the cluster of this driver: omit it, or use one of {:?}",
+                    self.cluster_ids
+                )))
+            }
             _ => Ok(rest),
         }
     }
@@ -68,7 +70,16 @@ impl Compatibility {
             ))),
             (_, Backend::Image) => {
                 take_data_pool(&mut rest);
+                if let Some(namespace) = namespace_of(given) {
+                    let pool = rest.get_mut("pool").filter(|pool| !pool.contains('/'));
+                    let text =
+                        "with the clusterID of a namespace, give only its pool's name as pool";
+                    *pool.ok_or_else(|| Refused::invalid(text))? += &format!("/{namespace}");
+                }
                 take_image_parameters(&mut rest).map(|()| rest)
+            }
+            (_, Backend::Subvolume) if namespace_of(given).is_some() => {
+                Err(Refused::invalid("the clusterID of a namespace is only for block volumes"))
             }
             (_, Backend::Subvolume) if is_encrypted => Err(Refused::invalid(SHARED_ENCRYPTION)),
             (_, Backend::Subvolume) => Ok(rest),
@@ -104,7 +115,10 @@ impl Compatibility {
         match (get(NewVolume::FS_NAME), get("rootPath"), get("pool")) {
             (Some(file_system), Some(path), _) => shared_id(file_system, path),
             (_, None, _) if is_id => Ok(handle.into()),
-            (None, None, Some(pool)) => Ok(format!("{pool}/{handle}")),
+            (None, None, Some(pool)) => Ok(match namespace_of(attributes) {
+                Some(namespace) => format!("{pool}/{namespace}/{handle}"),
+                None => format!("{pool}/{handle}"),
+            }),
             (None, None, None) => Ok(handle.into()),
             _ => Err(Refused::invalid(
                 "a static shared volume needs both attributes fsName and rootPath, or the \
@@ -112,6 +126,15 @@ impl Compatibility {
             )),
         }
     }
+}
+
+/// Rook's classes choose a pool's namespace by their `clusterID`, which here is `CLUSTER/NAMESPACE`.
+fn split_id(id: &str) -> (&str, Option<&str>) {
+    id.split_once('/').map_or((id, None), |(cluster, namespace)| (cluster, Some(namespace)))
+}
+
+fn namespace_of(given: &Map) -> Option<&str> {
+    split_id(given.get(CLUSTER_ID)?).1
 }
 
 /// Any pool can hold a whole image, so `dataPool` takes the place of `pool`. The namespace stays.

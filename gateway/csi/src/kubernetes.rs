@@ -2,6 +2,8 @@
 //! too, that nothing new is placed there, and that its pods begin anew elsewhere.
 
 mod api;
+mod dead_mounts;
+mod zones;
 
 pub use api::Account;
 use api::Api;
@@ -123,7 +125,10 @@ impl Kubernetes {
             if !ours {
                 continue;
             }
-            self.tell(pod, node).await;
+            let message = format!(
+                "node {node} is lost: it responds to neither Nacre nor Kubernetes. It is fenced from its volumes, and the pod restarts on another node"
+            );
+            self.tell(pod, REASON, &message).await;
             // By its id: a pod that was made anew meanwhile may be called the same.
             let options = json!({"gracePeriodSeconds": 0, "preconditions": {"uid": uid}});
             match self
@@ -152,21 +157,18 @@ impl Kubernetes {
     }
 
     /// An event that `kubectl describe` shows. It is for people: nothing depends on it.
-    async fn tell(&self, pod: &Value, node: &str) {
+    async fn tell(&self, pod: &Value, reason: &str, message: &str) {
         let now =
             OffsetDateTime::now_utc().replace_nanosecond(0).unwrap_or(OffsetDateTime::UNIX_EPOCH);
         let now = now.format(&Rfc3339).unwrap_or_default();
         let namespace = pod["metadata"]["namespace"].as_str().unwrap_or_default();
-        let message = format!(
-            "node {node} is lost: it responds to neither Nacre nor Kubernetes. It is fenced from its volumes, and the pod restarts on another node"
-        );
         let event = json!({
             "metadata": {"generateName": "nacre-", "namespace": namespace},
             "involvedObject": {
                 "apiVersion": "v1", "kind": "Pod", "namespace": namespace,
                 "name": pod["metadata"]["name"], "uid": pod["metadata"]["uid"],
             },
-            "type": "Warning", "reason": REASON, "message": message, "count": 1,
+            "type": "Warning", "reason": reason, "message": message, "count": 1,
             "source": {"component": self.driver}, "firstTimestamp": now, "lastTimestamp": now,
         });
         if let Err(refusal) =

@@ -38,6 +38,7 @@ mod refused;
 mod registration;
 mod server;
 mod services;
+mod topology;
 mod usage;
 mod words;
 

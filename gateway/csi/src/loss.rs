@@ -57,6 +57,19 @@ pub struct Verdict {
     pub spared: Vec<String>,
 }
 
+impl Verdict {
+    /// Counts the spared machines as lost if all of one zone are silent, and no others. Zones are
+    /// meant to fail alone, whatever share of the machines they have. `zones` is by machine.
+    pub fn fail_zone_over(&mut self, seen: &[Sight], zones: &BTreeMap<String, String>) {
+        let Some(zone) = self.spared.first().and_then(|name| zones.get(name)) else { return };
+        let mut present = seen.iter().filter(|one| !one.lost);
+        let fits = |one: &Sight| one.is_late() == (zones.get(&one.name) == Some(zone));
+        if present.clone().any(|one| !one.is_late()) && present.all(fits) {
+            self.lost.append(&mut self.spared);
+        }
+    }
+}
+
 /// What was seen so far.
 #[derive(Debug, Default)]
 pub struct Losses {
@@ -232,6 +245,27 @@ mod tests {
         // Two of six are a third, and no more.
         let ends = [&[("a", 100, 100), ("b", 101, 101), ("f", NEVER, NEVER)][..], &others].concat();
         assert_eq!(Machines::run(&ends, true, 1000).lost, [("a", 130), ("b", 130)]);
+    }
+
+    #[test]
+    fn a_whole_zone_fails_over_whatever_its_size() {
+        let lost = |zones: [&str; 3], seconds: [u64; 3]| {
+            let names = ["a", "b", "c"].map(String::from);
+            let sight = |(name, seconds): (&String, u64)| Sight {
+                name: name.clone(),
+                lease_left: Duration::from_secs(seconds),
+                kubelet: None,
+                lost: false,
+            };
+            let seen = Vec::from_iter(names.iter().zip(seconds).map(sight));
+            let mut verdict = Verdict { lost: Vec::new(), spared: names[..2].into() };
+            verdict.fail_zone_over(&seen, &names.into_iter().zip(zones.map(Into::into)).collect());
+            verdict.lost.len()
+        };
+        assert_eq!(lost(["x", "x", "y"], [0, 0, 30]), 2);
+        assert_eq!(lost(["x", "y", "z"], [0, 0, 30]), 0, "two zones");
+        assert_eq!(lost(["x", "x", "x"], [0, 0, 30]), 0, "part of a zone");
+        assert_eq!(lost(["x", "x", "x"], [0, 0, 0]), 0, "everything");
     }
 
     #[test]

@@ -35,6 +35,9 @@ pub struct CsiArgs {
     /// Directory that contains `ca.crt` and `token` for the API server.
     #[arg(long, value_name = "DIR", requires = "kubernetes")]
     kubernetes_account: Option<PathBuf>,
+    /// Delete the pods whose volume has failed under them, if a controller creates them again.
+    #[arg(long, env = "NACRE_RESTART_PODS")]
+    restart_pods: bool,
     #[command(flatten)]
     driver: DriverArgs,
 }
@@ -88,7 +91,9 @@ impl CsiArgs {
             let pusher = gateways::csi(connection.cluster(), &nodes_pool);
             let nodes = Rc::new(Catalogue { cluster: connection.cluster(), pool: nodes_pool });
             let images = Rc::new(Catalogue { cluster: connection.cluster(), pool: self.pool });
-            tokio::task::spawn_local(Watcher::new(nodes.clone(), kubernetes).run());
+            let watcher =
+                Watcher::new(nodes.clone(), kubernetes).restarting_pods(self.restart_pods);
+            tokio::task::spawn_local(watcher.run());
             let purged = images.clone();
             tokio::task::spawn_local(async move { purged.purge().await });
             let (images, nodes) = (Local::new(images), Local::new(nodes));

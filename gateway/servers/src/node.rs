@@ -203,13 +203,14 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
         let node = NodeGroup::start(node, others, found).await?;
         let pusher = gateways::node(connection.cluster(), args.node_name.clone(), node.clone());
         let member = membership.clone().map(|membership| {
-            let node = node.clone();
+            let (node, shares) = (node.clone(), shares.clone());
             tokio::task::spawn_local(async move {
                 let lost =
                     |one: &nacre_node::Device| matches!(one.condition, Condition::Lost { .. });
                 let has_lost =
                     async || node.list().await.ok().is_none_or(|all| all.iter().any(lost));
-                membership.keep(has_lost).await
+                let dead_mounts = nacre_volumes::dead_mounts::publish(&membership, &node, &shares);
+                tokio::join!(membership.keep(has_lost), dead_mounts).0
             })
         });
         let purged = images.clone();

@@ -13,6 +13,7 @@
 //! Architecture invariant: this crate does not depend on the command line.
 
 mod bitmaps;
+pub mod dead_mounts;
 pub mod disks;
 pub mod doors;
 pub mod exported;

@@ -25,7 +25,7 @@ pub struct Membership {
 }
 
 impl Membership {
-    async fn roster(&self) -> Result<Roster> {
+    pub(crate) async fn roster(&self) -> Result<Roster> {
         Ok(Roster(self.cluster.image_pool(&self.pool).await?))
     }
 

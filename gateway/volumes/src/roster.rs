@@ -3,6 +3,7 @@
 //! ```text
 //!  node_directory  omap  node.NAME -> how many volumes it can have; lost.NAME -> since when, in ms
 //!                        spared.NAME -> empty: silent with so many others that it is not fenced
+//!                        dead.NAME -> the UIDs of its pods that have a mount of a failed volume
 //!                  lock  watcher: who decides which machines are lost
 //!  node.NAME       lock  alive: a lease of its node daemon
 //!                  omap  run.CLIENT:RUN -> the image that this run of a client may write to
@@ -28,6 +29,7 @@ const DIRECTORY: &str = "node_directory";
 const NODE: &str = "node.";
 const LOST: &str = "lost.";
 const SPARED: &str = "spared.";
+const DEAD: &str = "dead.";
 const RUN: &str = "run.";
 const PUBLISHED: &str = "published.";
 const ALIVE: &str = "alive";
@@ -230,7 +232,7 @@ impl Roster {
     }
 
     async fn unlist(&self, name: &str) -> Result<()> {
-        let keys = [NODE, LOST, SPARED].map(|prefix| format!("{prefix}{name}"));
+        let keys = [NODE, LOST, SPARED, DEAD].map(|prefix| format!("{prefix}{name}"));
         or_empty(self.directory().omap_remove(keys).await)
     }
 
@@ -245,6 +247,20 @@ impl Roster {
             true => self.directory().omap_set([(key, "")]).await,
             false => self.directory().omap_remove([key]).await,
         }
+    }
+
+    pub(crate) async fn set_dead_pods(&self, name: &str, pods: &[String]) -> Result<()> {
+        let key = format!("{DEAD}{name}");
+        match pods.is_empty() {
+            true => or_empty(self.directory().omap_remove([key]).await),
+            false => self.directory().omap_set([(key, pods.join(" "))]).await,
+        }
+    }
+
+    /// By node, as its daemon has last listed them.
+    pub(crate) async fn dead_pods(&self) -> Result<BTreeMap<String, Vec<String>>> {
+        let nodes = pairs(&self.directory(), DEAD).await?.into_iter();
+        Ok(nodes.map(|(node, pods)| (node, pods.split(' ').map(Into::into).collect())).collect())
     }
 
     pub async fn is_lost(&self, name: &str) -> Result<bool> {

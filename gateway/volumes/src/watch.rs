@@ -4,6 +4,7 @@
 //! Kubernetes move its pods. What was cut short is found at the next look, by whoever acts then.
 //! A silent machine that Kubernetes has deleted and that owns no image is forgotten.
 
+use crate::dead_mounts::Alarms;
 use crate::monitors::report;
 use crate::roster::{Machine, Roster, State};
 use crate::volumes::{Catalogue, refusal};
@@ -28,6 +29,7 @@ const LOOK_MAX: Duration = Duration::from_secs(20);
 const REVIEW_PERIOD: Duration = Duration::from_secs(10);
 /// Machines that Kubernetes is asked about at once, and that are reviewed after one look.
 const MACHINES_AT_ONCE: usize = 16;
+const UNDETECTED: &str = "lost nodes are not being detected";
 
 type Result<T> = std::result::Result<T, Refusal>;
 
@@ -39,6 +41,7 @@ pub struct Watcher {
     /// The right to act.
     lease: Option<Lease>,
     reviews: BTreeMap<String, Review>,
+    alarms: Alarms,
 }
 
 /// The last attempt to bring Kubernetes in line with the state of a machine.
@@ -58,7 +61,21 @@ impl Watcher {
             losses: Losses::default(),
             lease: None,
             reviews: BTreeMap::new(),
+            alarms: Alarms::default(),
         }
+    }
+
+    /// Sets whether it deletes the pods that have a dead mount, and that a controller creates again.
+    pub fn restarting_pods(mut self, restarts: bool) -> Watcher {
+        self.alarms.restarts_pods = restarts;
+        self
+    }
+
+    /// Returns what has failed.
+    async fn raise_alarms(&mut self, roster: &Roster, machines: &[Machine]) -> Option<String> {
+        let raised = self.alarms.raise(self.kubernetes.as_ref()?, roster, machines);
+        let error = timeout(2 * LOOK_PERIOD, raised).await.ok()?.err()?;
+        Some(format!("cannot report dead mounts: {error:#}"))
     }
 
     pub async fn run(mut self) -> Infallible {
@@ -69,13 +86,13 @@ impl Watcher {
                 Ok(Ok(None)) => String::new(),
                 Ok(Ok(Some((roster, machines)))) => {
                     self.review(&roster, &machines).await;
-                    String::new()
+                    self.raise_alarms(&roster, &machines).await.unwrap_or_default()
                 }
-                Ok(Err(refusal)) => refusal.message,
-                Err(_) => format!("no answer for {} s", LOOK_MAX.as_secs()),
+                Ok(Err(refusal)) => format!("{UNDETECTED}: {}", refusal.message),
+                Err(_) => format!("{UNDETECTED}: no answer for {} s", LOOK_MAX.as_secs()),
             };
             if trouble != said && !trouble.is_empty() {
-                tracing::warn!("lost nodes are not being detected: {trouble}");
+                tracing::warn!("{trouble}");
             }
             said = trouble;
             sleep(LOOK_PERIOD).await;
@@ -94,7 +111,12 @@ impl Watcher {
         for machine in machines.iter().filter(|machine| machine.state() == State::Suspended) {
             self.losses.remember_spared(&machine.name);
         }
-        let verdict = self.losses.look(self.began.elapsed(), &seen);
+        let mut verdict = self.losses.look(self.began.elapsed(), &seen);
+        if let Some(kubernetes) = self.kubernetes.as_ref().filter(|_| !verdict.spared.is_empty())
+            && let Ok(zones) = kubernetes.zones().await
+        {
+            verdict.fail_zone_over(&seen, &zones);
+        }
         if self.lease.is_none() {
             self.lease = roster.watch().await.map_err(refusal)?;
             self.reviews.clear();

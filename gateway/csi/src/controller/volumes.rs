@@ -22,6 +22,7 @@ impl Controller {
     ) -> Result<CreateVolumeResponse, Refused> {
         let name = mapped("name", &request.name)?;
         let (mut bytes_min, bytes_max) = check::sizes(request.capacity_range.as_ref())?;
+        crate::topology::resolve(&mut request.parameters).await?;
         let class = self.ceph.storage_class(&request.parameters)?;
         let (parameters, changeable) = self.words(&class, &request.mutable_parameters)?;
         self.ceph.drop_types(&mut request.volume_capabilities);
