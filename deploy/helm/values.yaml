@@ -1,19 +1,28 @@
 # The image of the operator, and of the daemons unless the Cluster names one. No registry has it:
-# build it with `cargo xtask image`.
+# `deploy/publish` pushes it to yours, with a chart that names it.
 image:
   repository: nacre
   tag: "" # default: the chart's appVersion
-# For the operator and the CSI controller, such as [{name: registry}]. The other pods use those of
-# the ServiceAccount "default".
+# For all pods, such as [{name: registry}].
 imagePullSecrets: []
 
 # Also serve Rook's kinds and provisioner names, and name all objects as Rook does. This needs the
-# namespace rook-ceph, and cannot be changed later.
+# namespace rook-ceph or rook-ceph-external, and cannot be changed later.
 rook: false
 
+# One of gke, k3s, microk8s, openshift and talos. Other platforms need no value.
+platform: ""
+
+# Serve ObjectBucketClaims and COSI. This lets the operator read and write Secrets and ConfigMaps in
+# all namespaces. By default, it is on with `rook`.
+bucketClaims: null
+
+# Let the API server refuse unknown fields, and classes that cannot work.
+admissionPolicies: true
+
 csi:
-  # The kubelet's --root-dir.
-  kubeletDir: /var/lib/kubelet
+  # The kubelet's --root-dir. By default, it is the platform's, or /var/lib/kubelet.
+  kubeletDir: ""
   provisionerImage: registry.k8s.io/sig-storage/csi-provisioner:v6.3.0
   resizerImage: registry.k8s.io/sig-storage/csi-resizer:v2.2.0
   snapshotterImage: registry.k8s.io/sig-storage/csi-snapshotter:v8.6.0

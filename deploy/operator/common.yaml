@@ -21,9 +21,13 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [nodes]
-  verbs: [list, watch]
+  verbs: [get, list, watch]
+# A blank disk can be a volume of another driver that is on its way to a pod.
 - apiGroups: [""]
-  resources: [persistentvolumes]
+  resources: [persistentvolumes, pods]
+  verbs: [list]
+- apiGroups: [storage.k8s.io]
+  resources: [volumeattachments]
   verbs: [list]
 - apiGroups: [snapshot.storage.k8s.io]
   resources: [volumesnapshotcontents]
@@ -75,7 +79,7 @@ rules:
   - backupschedules/status
   verbs: [patch]
 - apiGroups: [""]
-  resources: [secrets, services]
+  resources: [secrets, services, persistentvolumeclaims]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [apps]
   resources: [deployments, daemonsets]
@@ -88,7 +92,10 @@ rules:
   verbs: [get, create, patch, delete]
 - apiGroups: [""]
   resources: [pods]
-  verbs: [get, list, watch, delete]
+  verbs: [get, list, watch, patch, delete]
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [list]
 - apiGroups: [""]
   resources: [events]
   verbs: [list, create]
@@ -181,6 +188,20 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, list, watch, create, update, patch, delete]
+# While the operator is down, its deputy closes the disruption budgets and withdraws the status.
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [nacre-operator-lock]
+  verbs: [get]
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [list, patch]
+- apiGroups: [nacre.io, ceph.rook.io]
+  resources: [clusters, cephclusters]
+  verbs: [list]
+- apiGroups: [nacre.io, ceph.rook.io]
+  resources: [clusters/status, cephclusters/status]
+  verbs: [patch]
 # The csi-addons sidecar registers itself under its Deployment, and reads an empty Secret.
 - apiGroups: [csiaddons.openshift.io]
   resources: [csiaddonsnodes]
@@ -347,6 +368,15 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              external:
+                nullable: true
+                properties:
+                  enable:
+                    description: "Run only the CSI driver, for a cluster outside Kubernetes. It cannot be changed. Default: `false`."
+                    nullable: true
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               image:
                 description: "Container image of the daemons. Changing it starts a rolling upgrade. Default: the operator's own image."
                 nullable: true
@@ -369,6 +399,58 @@ spec:
                     minimum: 0
                     nullable: true
                     type: integer
+                  failureDomainLabel:
+                    description: "The label that names a node's zone for monitors. Default: `topology.kubernetes.io/zone`."
+                    nullable: true
+                    type: string
+                  stretchCluster:
+                    nullable: true
+                    properties:
+                      failureDomainLabel:
+                        description: "The label that names a node's zone. Default: `topology.kubernetes.io/zone`."
+                        nullable: true
+                        type: string
+                      zones:
+                        description: Two zones that each store half of every pool's replicas, and an arbiter.
+                        items:
+                          properties:
+                            arbiter:
+                              description: "Whether it has one monitor and no OSDs. Only for `stretchCluster`. Default: `false`."
+                              nullable: true
+                              type: boolean
+                            name:
+                              description: The value of the label.
+                              nullable: true
+                              type: string
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  volumeClaimTemplate:
+                    description: >-
+                      A claim's `spec`. Each new monitor gets such a claim in place of
+                      `dataDirHostPath`.
+                    nullable: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  zones:
+                    description: "The only zones for monitors. Default: all zones."
+                    items:
+                      properties:
+                        arbiter:
+                          description: "Whether it has one monitor and no OSDs. Only for `stretchCluster`. Default: `false`."
+                          nullable: true
+                          type: boolean
+                        name:
+                          description: The value of the label.
+                          nullable: true
+                          type: string
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               monitoring:
@@ -401,12 +483,156 @@ spec:
                 description: Where the daemons may run.
                 nullable: true
                 properties:
+                  all:
+                    description: Affinities, tolerations and spread constraints of all daemons, as in a pod.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  arbiter:
+                    description: The same for the monitor in the arbiter's zone, in place of `mon`.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  mon:
+                    description: >-
+                      The same for monitors. Each field replaces that of `all`, but tolerations add
+                      up.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   nodeSelector:
                     additionalProperties:
                       type: string
                     description: Labels that a node must have to run daemons. Volumes can be used on every node.
                     nullable: true
                     type: object
+                  osd:
+                    description: >-
+                      The same for OSDs, also those on claims. A node must satisfy the `nodeAffinity`
+                      of `all` too.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   tolerations:
                     description: Taints that the daemons tolerate, as in a pod.
                     items:
@@ -628,6 +854,10 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              restartPodsWithDeadMounts:
+                description: "Delete a pod whose volume has failed under it, if a controller creates it again. Default: `false`."
+                nullable: true
+                type: boolean
               skipUpgradeChecks:
                 description: "Upgrade the OSDs although a pool has fewer than 3 replicas. That pool's I/O pauses during each restart. All other checks still apply. Default: `false`."
                 nullable: true
@@ -656,7 +886,7 @@ spec:
                         name:
                           description: >-
                             A kernel name such as `sdb`, or a path such as
-                            `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+                            `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`. It can also be a partition, a logical volume or a multipath device.
                           nullable: true
                           type: string
                       type: object
@@ -688,7 +918,7 @@ spec:
                               name:
                                 description: >-
                                   A kernel name such as `sdb`, or a path such as
-                                  `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+                                  `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`. It can also be a partition, a logical volume or a multipath device.
                                 nullable: true
                                 type: string
                             type: object
@@ -703,6 +933,122 @@ spec:
                           description: Use every blank disk of this node.
                           nullable: true
                           type: boolean
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    type: array
+                  storageClassDeviceSets:
+                    description: Groups of OSDs on volume claims.
+                    items:
+                      properties:
+                        count:
+                          description: "Number of OSDs. Lowering it removes none. Default: `0`."
+                          minimum: 0
+                          nullable: true
+                          type: integer
+                        name:
+                          description: Start of the names of its claims.
+                          nullable: true
+                          type: string
+                        placement:
+                          description: Further affinities, tolerations and spread constraints of its pods.
+                          nullable: true
+                          properties:
+                            nodeAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            podAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            podAntiAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            tolerations:
+                              description: As in a pod.
+                              items:
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              type: array
+                            topologySpreadConstraints:
+                              description: As in a pod.
+                              items:
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              type: array
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        portable:
+                          description: "Whether the volumes can be attached to other nodes, so that an OSD leaves a lost node. Default: `false`."
+                          nullable: true
+                          type: boolean
+                        preparePlacement:
+                          description: Further ones that hold only until a claim is bound.
+                          nullable: true
+                          properties:
+                            nodeAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            podAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            podAntiAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            tolerations:
+                              description: As in a pod.
+                              items:
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              type: array
+                            topologySpreadConstraints:
+                              description: As in a pod.
+                              items:
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              type: array
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        resources:
+                          description: CPU and memory of each OSD, in place of `resources.osd`.
+                          nullable: true
+                          properties:
+                            limits:
+                              additionalProperties:
+                                x-kubernetes-int-or-string: true
+                              description: Maximum amounts, as in a pod.
+                              nullable: true
+                              type: object
+                            requests:
+                              additionalProperties:
+                                x-kubernetes-int-or-string: true
+                              description: Reserved amounts, as in a pod.
+                              nullable: true
+                              type: object
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        volumeClaimTemplates:
+                          description: "One claim, with `volumeMode: Block`. A larger request grows the existing claims."
+                          items:
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          type: array
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     nullable: true
@@ -742,6 +1088,10 @@ spec:
               rule: >-
                 (self.?network.?hostNetwork.orValue(false)) in
                 [oldSelf.?network.?hostNetwork.orValue(false)]
+            - message: external.enable cannot be changed after creation
+              rule: >-
+                (self.?external.?enable.orValue(false)) in
+                [oldSelf.?external.?enable.orValue(false)]
           status:
             description: The status of a `Cluster`.
             properties:
@@ -887,6 +1237,16 @@ spec:
           spec:
             description: A replicated or erasure-coded pool.
             properties:
+              crushRoot:
+                description: >-
+                  Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
+                  be changed.
+                nullable: true
+                type: string
+              deviceClass:
+                description: Use only the OSDs of this class, such as `ssd`. It cannot be changed.
+                nullable: true
+                type: string
               erasureCoded:
                 description: >-
                   Erasure coding. Adding, changing or removing it converts the data while the
@@ -906,10 +1266,19 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               failureDomain:
-                description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                description: "What no two replicas share: `osd`, `host`, or a domain from the nodes' labels, such as `rack` or `zone`. It cannot be changed. Default: `host`."
                 enum:
                 - host
                 - osd
+                - chassis
+                - rack
+                - row
+                - pdu
+                - pod
+                - room
+                - datacenter
+                - zone
+                - region
                 type: string
               mirroring:
                 description: Mirroring to the pool of the same name in another cluster.
@@ -953,6 +1322,10 @@ spec:
                 description: Replication.
                 nullable: true
                 properties:
+                  replicasPerFailureDomain:
+                    description: In a stretch cluster, half of `size`.
+                    nullable: true
+                    type: integer
                   requireSafeReplicaSize:
                     description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
                     nullable: true
@@ -1086,6 +1459,16 @@ spec:
                 items:
                   description: The data pool of a file system.
                   properties:
+                    crushRoot:
+                      description: >-
+                        Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
+                        be changed.
+                      nullable: true
+                      type: string
+                    deviceClass:
+                      description: Use only the OSDs of this class, such as `ssd`. It cannot be changed.
+                      nullable: true
+                      type: string
                     erasureCoded:
                       description: >-
                         Erasure coding. Adding, changing or removing it converts the data while the
@@ -1105,10 +1488,19 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     failureDomain:
-                      description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                      description: "What no two replicas share: `osd`, `host`, or a domain from the nodes' labels, such as `rack` or `zone`. It cannot be changed. Default: `host`."
                       enum:
                       - host
                       - osd
+                      - chassis
+                      - rack
+                      - row
+                      - pdu
+                      - pod
+                      - room
+                      - datacenter
+                      - zone
+                      - region
                       type: string
                     name:
                       description: "The pool's name is that of the file system, a hyphen, and this. It cannot be changed. Default: `data0`."
@@ -1118,6 +1510,10 @@ spec:
                       description: Replication.
                       nullable: true
                       properties:
+                        replicasPerFailureDomain:
+                          description: In a stretch cluster, half of `size`.
+                          nullable: true
+                          type: integer
                         requireSafeReplicaSize:
                           description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
                           nullable: true
@@ -1139,16 +1535,39 @@ spec:
                 description: The pool for directories and inodes, named `NAME-metadata`.
                 nullable: true
                 properties:
+                  crushRoot:
+                    description: >-
+                      Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
+                      be changed.
+                    nullable: true
+                    type: string
+                  deviceClass:
+                    description: Use only the OSDs of this class, such as `ssd`. It cannot be changed.
+                    nullable: true
+                    type: string
                   failureDomain:
-                    description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                    description: "What no two replicas share: `osd`, `host`, or a domain from the nodes' labels, such as `rack` or `zone`. It cannot be changed. Default: `host`."
                     enum:
                     - host
                     - osd
+                    - chassis
+                    - rack
+                    - row
+                    - pdu
+                    - pod
+                    - room
+                    - datacenter
+                    - zone
+                    - region
                     type: string
                   replicated:
                     description: Replication.
                     nullable: true
                     properties:
+                      replicasPerFailureDomain:
+                        description: In a stretch cluster, half of `size`.
+                        nullable: true
+                        type: integer
                       requireSafeReplicaSize:
                         description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
                         nullable: true
@@ -1166,6 +1585,41 @@ spec:
                 description: The metadata servers.
                 nullable: true
                 properties:
+                  placement:
+                    description: As `placement.mon` of the `Cluster`, for these pods.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   resources:
                     description: CPU and memory of each of the two servers.
                     nullable: true
@@ -1304,6 +1758,16 @@ spec:
                 description: The pool for objects, buckets and accounts.
                 nullable: true
                 properties:
+                  crushRoot:
+                    description: >-
+                      Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
+                      be changed.
+                    nullable: true
+                    type: string
+                  deviceClass:
+                    description: Use only the OSDs of this class, such as `ssd`. It cannot be changed.
+                    nullable: true
+                    type: string
                   erasureCoded:
                     description: >-
                       Erasure coding. Adding, changing or removing it converts the data while the
@@ -1323,15 +1787,28 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   failureDomain:
-                    description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                    description: "What no two replicas share: `osd`, `host`, or a domain from the nodes' labels, such as `rack` or `zone`. It cannot be changed. Default: `host`."
                     enum:
                     - host
                     - osd
+                    - chassis
+                    - rack
+                    - row
+                    - pdu
+                    - pod
+                    - room
+                    - datacenter
+                    - zone
+                    - region
                     type: string
                   replicated:
                     description: Replication.
                     nullable: true
                     properties:
+                      replicasPerFailureDomain:
+                        description: In a stretch cluster, half of `size`.
+                        nullable: true
+                        type: integer
                       requireSafeReplicaSize:
                         description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
                         nullable: true
@@ -1370,6 +1847,41 @@ spec:
                     minimum: 0
                     nullable: true
                     type: integer
+                  placement:
+                    description: As `placement.mon` of the `Cluster`, for these pods.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   port:
                     description: Port of the Service for plain HTTP. Set either this or `securePort`.
                     maximum: 65535
@@ -1745,3 +2257,356 @@ spec:
     storage: true
     subresources:
       status: {}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: clusters.nacre.io
+spec:
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: >-
+      has(object.spec) && object.spec != null && (oldObject == null ||
+      !has(oldObject.spec) || object.spec != oldObject.spec)
+    name: changed
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - nacre.io
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - clusters
+  validations:
+  - expression: variables.unknown == ''
+    messageExpression: "variables.unknown + 'is unknown: correct or remove it'"
+  variables:
+  - expression: "object.spec.filter(k, !(k in [\"annotations\",\"cleanupPolicy\",\"continueUpgradeAfterChecksEvenIfNotHealthy\",\"dashboard\",\"dataDirHostPath\",\"disruptionManagement\",\"external\",\"image\",\"mon\",\"monitoring\",\"network\",\"placement\",\"removeOSDsIfOutAndSafeToRemove\",\"resources\",\"restartPodsWithDeadMounts\",\"skipUpgradeChecks\",\"storage\",\"toolbox\"]) && object.spec[k] != null).map(k, 'spec.' + k + ' ').join('') + ('annotations' in object.spec && object.spec['annotations'] != null ? object.spec['annotations'].filter(k, !(k in [\"all\",\"mon\",\"osd\"]) && object.spec['annotations'][k] != null).map(k, 'spec.annotations.' + k + ' ').join('') : '') + ('cleanupPolicy' in object.spec && object.spec['cleanupPolicy'] != null ? object.spec['cleanupPolicy'].filter(k, !(k in [\"confirmation\"]) && object.spec['cleanupPolicy'][k] != null).map(k, 'spec.cleanupPolicy.' + k + ' ').join('') : '') + ('dashboard' in object.spec && object.spec['dashboard'] != null ? object.spec['dashboard'].filter(k, !(k in [\"enabled\",\"ssl\"]) && object.spec['dashboard'][k] != null).map(k, 'spec.dashboard.' + k + ' ').join('') : '') + ('disruptionManagement' in object.spec && object.spec['disruptionManagement'] != null ? object.spec['disruptionManagement'].filter(k, !(k in [\"osdMaintenanceTimeout\"]) && object.spec['disruptionManagement'][k] != null).map(k, 'spec.disruptionManagement.' + k + ' ').join('') : '') + ('external' in object.spec && object.spec['external'] != null ? object.spec['external'].filter(k, !(k in [\"enable\"]) && object.spec['external'][k] != null).map(k, 'spec.external.' + k + ' ').join('') : '') + ('mon' in object.spec && object.spec['mon'] != null ? object.spec['mon'].filter(k, !(k in [\"allowMultiplePerNode\",\"count\",\"failoverTimeoutSeconds\",\"failureDomainLabel\",\"stretchCluster\",\"volumeClaimTemplate\",\"zones\"]) && object.spec['mon'][k] != null).map(k, 'spec.mon.' + k + ' ').join('') + ('stretchCluster' in object.spec['mon'] && object.spec['mon']['stretchCluster'] != null ? object.spec['mon']['stretchCluster'].filter(k, !(k in [\"failureDomainLabel\",\"zones\"]) && object.spec['mon']['stretchCluster'][k] != null).map(k, 'spec.mon.stretchCluster.' + k + ' ').join('') + ('zones' in object.spec['mon']['stretchCluster'] && object.spec['mon']['stretchCluster']['zones'] != null ? object.spec['mon']['stretchCluster']['zones'].map(i29, i29.filter(k, !(k in [\"arbiter\",\"name\"]) && i29[k] != null).map(k, 'spec.mon.stretchCluster.zones[].' + k + ' ').join('')).join('') : '') : '') + ('zones' in object.spec['mon'] && object.spec['mon']['zones'] != null ? object.spec['mon']['zones'].map(i14, i14.filter(k, !(k in [\"arbiter\",\"name\"]) && i14[k] != null).map(k, 'spec.mon.zones[].' + k + ' ').join('')).join('') : '') : '') + ('monitoring' in object.spec && object.spec['monitoring'] != null ? object.spec['monitoring'].filter(k, !(k in [\"enabled\",\"labels\"]) && object.spec['monitoring'][k] != null).map(k, 'spec.monitoring.' + k + ' ').join('') : '') + ('network' in object.spec && object.spec['network'] != null ? object.spec['network'].filter(k, !(k in [\"hostNetwork\"]) && object.spec['network'][k] != null).map(k, 'spec.network.' + k + ' ').join('') : '') + ('placement' in object.spec && object.spec['placement'] != null ? object.spec['placement'].filter(k, !(k in [\"all\",\"arbiter\",\"mon\",\"nodeSelector\",\"osd\",\"tolerations\"]) && object.spec['placement'][k] != null).map(k, 'spec.placement.' + k + ' ').join('') + ('all' in object.spec['placement'] && object.spec['placement']['all'] != null ? object.spec['placement']['all'].filter(k, !(k in [\"nodeAffinity\",\"podAffinity\",\"podAntiAffinity\",\"tolerations\",\"topologySpreadConstraints\"]) && object.spec['placement']['all'][k] != null).map(k, 'spec.placement.all.' + k + ' ').join('') : '') + ('arbiter' in object.spec['placement'] && object.spec['placement']['arbiter'] != null ? object.spec['placement']['arbiter'].filter(k, !(k in [\"nodeAffinity\",\"podAffinity\",\"podAntiAffinity\",\"tolerations\",\"topologySpreadConstraints\"]) && object.spec['placement']['arbiter'][k] != null).map(k, 'spec.placement.arbiter.' + k + ' ').join('') : '') + ('mon' in object.spec['placement'] && object.spec['placement']['mon'] != null ? object.spec['placement']['mon'].filter(k, !(k in [\"nodeAffinity\",\"podAffinity\",\"podAntiAffinity\",\"tolerations\",\"topologySpreadConstraints\"]) && object.spec['placement']['mon'][k] != null).map(k, 'spec.placement.mon.' + k + ' ').join('') : '') + ('osd' in object.spec['placement'] && object.spec['placement']['osd'] != null ? object.spec['placement']['osd'].filter(k, !(k in [\"nodeAffinity\",\"podAffinity\",\"podAntiAffinity\",\"tolerations\",\"topologySpreadConstraints\"]) && object.spec['placement']['osd'][k] != null).map(k, 'spec.placement.osd.' + k + ' ').join('') : '') + ('tolerations' in object.spec['placement'] && object.spec['placement']['tolerations'] != null ? object.spec['placement']['tolerations'].map(i26, i26.filter(k, !(k in [\"effect\",\"key\",\"operator\",\"tolerationSeconds\",\"value\"]) && i26[k] != null).map(k, 'spec.placement.tolerations[].' + k + ' ').join('')).join('') : '') : '') + ('resources' in object.spec && object.spec['resources'] != null ? object.spec['resources'].filter(k, !(k in [\"agent\",\"csiController\",\"csiKeeper\",\"csiNode\",\"csiSidecar\",\"dashboard\",\"mds\",\"mon\",\"osd\",\"toolbox\"]) && object.spec['resources'][k] != null).map(k, 'spec.resources.' + k + ' ').join('') : '') + ('storage' in object.spec && object.spec['storage'] != null ? object.spec['storage'].filter(k, !(k in [\"deviceFilter\",\"devicePathFilter\",\"devices\",\"encrypted\",\"nodes\",\"storageClassDeviceSets\",\"useAllDevices\",\"useAllNodes\"]) && object.spec['storage'][k] != null).map(k, 'spec.storage.' + k + ' ').join('') + ('devices' in object.spec['storage'] && object.spec['storage']['devices'] != null ? object.spec['storage']['devices'].map(i20, i20.filter(k, !(k in [\"name\"]) && i20[k] != null).map(k, 'spec.storage.devices[].' + k + ' ').join('')).join('') : '') + ('nodes' in object.spec['storage'] && object.spec['storage']['nodes'] != null ? object.spec['storage']['nodes'].map(i18, i18.filter(k, !(k in [\"deviceFilter\",\"devicePathFilter\",\"devices\",\"name\",\"useAllDevices\"]) && i18[k] != null).map(k, 'spec.storage.nodes[].' + k + ' ').join('') + ('devices' in i18 && i18['devices'] != null ? i18['devices'].map(i28, i28.filter(k, !(k in [\"name\"]) && i28[k] != null).map(k, 'spec.storage.nodes[].devices[].' + k + ' ').join('')).join('') : '')).join('') : '') + ('storageClassDeviceSets' in object.spec['storage'] && object.spec['storage']['storageClassDeviceSets'] != null ? object.spec['storage']['storageClassDeviceSets'].map(i35, i35.filter(k, !(k in [\"count\",\"name\",\"placement\",\"portable\",\"preparePlacement\",\"resources\",\"volumeClaimTemplates\"]) && i35[k] != null).map(k, 'spec.storage.storageClassDeviceSets[].' + k + ' ').join('') + ('placement' in i35 && i35['placement'] != null ? i35['placement'].filter(k, !(k in [\"nodeAffinity\",\"podAffinity\",\"podAntiAffinity\",\"tolerations\",\"topologySpreadConstraints\"]) && i35['placement'][k] != null).map(k, 'spec.storage.storageClassDeviceSets[].placement.' + k + ' ').join('') : '') + ('preparePlacement' in i35 && i35['preparePlacement'] != null ? i35['preparePlacement'].filter(k, !(k in [\"nodeAffinity\",\"podAffinity\",\"podAntiAffinity\",\"tolerations\",\"topologySpreadConstraints\"]) && i35['preparePlacement'][k] != null).map(k, 'spec.storage.storageClassDeviceSets[].preparePlacement.' + k + ' ').join('') : '')).join('') : '') : '') + ('toolbox' in object.spec && object.spec['toolbox'] != null ? object.spec['toolbox'].filter(k, !(k in [\"enabled\"]) && object.spec['toolbox'][k] != null).map(k, 'spec.toolbox.' + k + ' ').join('') : '')"
+    name: unknown
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: blockpools.nacre.io
+spec:
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: >-
+      has(object.spec) && object.spec != null && (oldObject == null ||
+      !has(oldObject.spec) || object.spec != oldObject.spec)
+    name: changed
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - nacre.io
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - blockpools
+  validations:
+  - expression: variables.unknown == ''
+    messageExpression: "variables.unknown + 'is unknown: correct or remove it'"
+  variables:
+  - expression: "object.spec.filter(k, !(k in [\"crushRoot\",\"deviceClass\",\"erasureCoded\",\"failureDomain\",\"mirroring\",\"replicated\"]) && object.spec[k] != null).map(k, 'spec.' + k + ' ').join('') + ('erasureCoded' in object.spec && object.spec['erasureCoded'] != null ? object.spec['erasureCoded'].filter(k, !(k in [\"codingChunks\",\"dataChunks\"]) && object.spec['erasureCoded'][k] != null).map(k, 'spec.erasureCoded.' + k + ' ').join('') : '') + ('mirroring' in object.spec && object.spec['mirroring'] != null ? object.spec['mirroring'].filter(k, !(k in [\"enabled\",\"mode\",\"peers\",\"snapshotSchedules\"]) && object.spec['mirroring'][k] != null).map(k, 'spec.mirroring.' + k + ' ').join('') + ('peers' in object.spec['mirroring'] && object.spec['mirroring']['peers'] != null ? object.spec['mirroring']['peers'].filter(k, !(k in [\"secretNames\"]) && object.spec['mirroring']['peers'][k] != null).map(k, 'spec.mirroring.peers.' + k + ' ').join('') : '') + ('snapshotSchedules' in object.spec['mirroring'] && object.spec['mirroring']['snapshotSchedules'] != null ? object.spec['mirroring']['snapshotSchedules'].map(i32, i32.filter(k, !(k in [\"interval\"]) && i32[k] != null).map(k, 'spec.mirroring.snapshotSchedules[].' + k + ' ').join('')).join('') : '') : '') + ('replicated' in object.spec && object.spec['replicated'] != null ? object.spec['replicated'].filter(k, !(k in [\"replicasPerFailureDomain\",\"requireSafeReplicaSize\",\"size\"]) && object.spec['replicated'][k] != null).map(k, 'spec.replicated.' + k + ' ').join('') : '')"
+    name: unknown
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: filesystems.nacre.io
+spec:
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: >-
+      has(object.spec) && object.spec != null && (oldObject == null ||
+      !has(oldObject.spec) || object.spec != oldObject.spec)
+    name: changed
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - nacre.io
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - filesystems
+  validations:
+  - expression: variables.unknown == ''
+    messageExpression: "variables.unknown + 'is unknown: correct or remove it'"
+  variables:
+  - expression: "object.spec.filter(k, !(k in [\"dataPools\",\"metadataPool\",\"metadataServer\"]) && object.spec[k] != null).map(k, 'spec.' + k + ' ').join('') + ('dataPools' in object.spec && object.spec['dataPools'] != null ? object.spec['dataPools'].map(i14, i14.filter(k, !(k in [\"crushRoot\",\"deviceClass\",\"erasureCoded\",\"failureDomain\",\"name\",\"replicated\"]) && i14[k] != null).map(k, 'spec.dataPools[].' + k + ' ').join('') + ('erasureCoded' in i14 && i14['erasureCoded'] != null ? i14['erasureCoded'].filter(k, !(k in [\"codingChunks\",\"dataChunks\"]) && i14['erasureCoded'][k] != null).map(k, 'spec.dataPools[].erasureCoded.' + k + ' ').join('') : '') + ('replicated' in i14 && i14['replicated'] != null ? i14['replicated'].filter(k, !(k in [\"replicasPerFailureDomain\",\"requireSafeReplicaSize\",\"size\"]) && i14['replicated'][k] != null).map(k, 'spec.dataPools[].replicated.' + k + ' ').join('') : '')).join('') : '') + ('metadataPool' in object.spec && object.spec['metadataPool'] != null ? object.spec['metadataPool'].filter(k, !(k in [\"crushRoot\",\"deviceClass\",\"failureDomain\",\"replicated\"]) && object.spec['metadataPool'][k] != null).map(k, 'spec.metadataPool.' + k + ' ').join('') + ('replicated' in object.spec['metadataPool'] && object.spec['metadataPool']['replicated'] != null ? object.spec['metadataPool']['replicated'].filter(k, !(k in [\"replicasPerFailureDomain\",\"requireSafeReplicaSize\",\"size\"]) && object.spec['metadataPool']['replicated'][k] != null).map(k, 'spec.metadataPool.replicated.' + k + ' ').join('') : '') : '') + ('metadataServer' in object.spec && object.spec['metadataServer'] != null ? object.spec['metadataServer'].filter(k, !(k in [\"placement\",\"resources\"]) && object.spec['metadataServer'][k] != null).map(k, 'spec.metadataServer.' + k + ' ').join('') + ('placement' in object.spec['metadataServer'] && object.spec['metadataServer']['placement'] != null ? object.spec['metadataServer']['placement'].filter(k, !(k in [\"nodeAffinity\",\"podAffinity\",\"podAntiAffinity\",\"tolerations\",\"topologySpreadConstraints\"]) && object.spec['metadataServer']['placement'][k] != null).map(k, 'spec.metadataServer.placement.' + k + ' ').join('') : '') : '')"
+    name: unknown
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: objectstores.nacre.io
+spec:
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: >-
+      has(object.spec) && object.spec != null && (oldObject == null ||
+      !has(oldObject.spec) || object.spec != oldObject.spec)
+    name: changed
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - nacre.io
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - objectstores
+  validations:
+  - expression: variables.unknown == ''
+    messageExpression: "variables.unknown + 'is unknown: correct or remove it'"
+  variables:
+  - expression: "object.spec.filter(k, !(k in [\"dataPool\",\"gateway\"]) && object.spec[k] != null).map(k, 'spec.' + k + ' ').join('') + ('dataPool' in object.spec && object.spec['dataPool'] != null ? object.spec['dataPool'].filter(k, !(k in [\"crushRoot\",\"deviceClass\",\"erasureCoded\",\"failureDomain\",\"replicated\"]) && object.spec['dataPool'][k] != null).map(k, 'spec.dataPool.' + k + ' ').join('') + ('erasureCoded' in object.spec['dataPool'] && object.spec['dataPool']['erasureCoded'] != null ? object.spec['dataPool']['erasureCoded'].filter(k, !(k in [\"codingChunks\",\"dataChunks\"]) && object.spec['dataPool']['erasureCoded'][k] != null).map(k, 'spec.dataPool.erasureCoded.' + k + ' ').join('') : '') + ('replicated' in object.spec['dataPool'] && object.spec['dataPool']['replicated'] != null ? object.spec['dataPool']['replicated'].filter(k, !(k in [\"replicasPerFailureDomain\",\"requireSafeReplicaSize\",\"size\"]) && object.spec['dataPool']['replicated'][k] != null).map(k, 'spec.dataPool.replicated.' + k + ' ').join('') : '') : '') + ('gateway' in object.spec && object.spec['gateway'] != null ? object.spec['gateway'].filter(k, !(k in [\"console\",\"instances\",\"placement\",\"port\",\"resources\",\"securePort\",\"sslCertificateRef\",\"websiteDomains\"]) && object.spec['gateway'][k] != null).map(k, 'spec.gateway.' + k + ' ').join('') + ('console' in object.spec['gateway'] && object.spec['gateway']['console'] != null ? object.spec['gateway']['console'].filter(k, !(k in [\"port\",\"publicUrl\"]) && object.spec['gateway']['console'][k] != null).map(k, 'spec.gateway.console.' + k + ' ').join('') : '') + ('placement' in object.spec['gateway'] && object.spec['gateway']['placement'] != null ? object.spec['gateway']['placement'].filter(k, !(k in [\"nodeAffinity\",\"podAffinity\",\"podAntiAffinity\",\"tolerations\",\"topologySpreadConstraints\"]) && object.spec['gateway']['placement'][k] != null).map(k, 'spec.gateway.placement.' + k + ' ').join('') : '') : '')"
+    name: unknown
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: objectstoreusers.nacre.io
+spec:
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: >-
+      has(object.spec) && object.spec != null && (oldObject == null ||
+      !has(oldObject.spec) || object.spec != oldObject.spec)
+    name: changed
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - nacre.io
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - objectstoreusers
+  validations:
+  - expression: variables.unknown == ''
+    messageExpression: "variables.unknown + 'is unknown: correct or remove it'"
+  variables:
+  - expression: >-
+      object.spec.filter(k, !(k in ["store"]) && object.spec[k] != null).map(k,
+      'spec.' + k + ' ').join('')
+    name: unknown
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: backupschedules.nacre.io
+spec:
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: >-
+      has(object.spec) && object.spec != null && (oldObject == null ||
+      !has(oldObject.spec) || object.spec != oldObject.spec)
+    name: changed
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - nacre.io
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - backupschedules
+  validations:
+  - expression: variables.unknown == ''
+    messageExpression: "variables.unknown + 'is unknown: correct or remove it'"
+  variables:
+  - expression: "object.spec.filter(k, !(k in [\"interval\",\"repository\",\"retention\",\"secretName\",\"sources\"]) && object.spec[k] != null).map(k, 'spec.' + k + ' ').join('') + ('retention' in object.spec && object.spec['retention'] != null ? object.spec['retention'].filter(k, !(k in [\"daily\",\"last\",\"monthly\",\"weekly\"]) && object.spec['retention'][k] != null).map(k, 'spec.retention.' + k + ' ').join('') : '')"
+    name: unknown
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: namespace.nacre.io
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: ["nacre.io"], apiVersions: ["*"], operations: [CREATE], resources: ["*"]}
+  validations:
+  - expression: request.namespace == 'nacre' || request.kind.kind.startsWith('CephBucket')
+    message: "metadata.namespace: the operator reads this kind only in nacre"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: classes.nacre.io
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [storage.k8s.io], apiVersions: [v1], operations: [CREATE], resources: [storageclasses]}
+  matchConditions:
+  - {name: own, expression: 'object.provisioner in ["csi.nacre.io","nacre.io/bucket"]'}
+  variables:
+  - {name: given, expression: 'has(object.parameters) ? object.parameters : {}'}
+  - {name: bucket, expression: object.provisioner.endsWith('/bucket')}
+  - {name: shared, expression: "'fsName' in variables.given"}
+  - name: known
+    expression: >-
+      variables.bucket ? ['objectStoreName', 'objectStoreNamespace', 'region', 'bucketName'] :
+      ['pool', 'clusterID', 'deletion', 'iops', 'bandwidth', 'burst', 'encrypted', 'encryptionType', 'encryptionKMSID'] +
+      (variables.shared ? ['fsName', 'uid', 'gid', 'mode'] :
+      ['dataPool', 'topologyConstrainedPools', 'imageFormat', 'imageFeatures'])
+  - name: unknown
+    expression: variables.given.filter(k, !(k in variables.known) && !k.startsWith('csi.storage.k8s.io/'))
+  - {name: type, expression: "variables.given[?'csi.storage.k8s.io/fstype'].orValue('')"}
+  validations:
+  - expression: size(variables.unknown) == 0
+    messageExpression: "'parameters.' + variables.unknown[0] + ' is unknown: use ' + variables.known.join(', ')"
+  - expression: "!variables.bucket || 'objectStoreName' in variables.given"
+    message: "parameters.objectStoreName: name an object store"
+  - expression: variables.shared || !object.provisioner.contains('.cephfs.')
+    message: "parameters.fsName: name a file system"
+  - expression: "!variables.shared || !object.provisioner.contains('.rbd.')"
+    message: "parameters.fsName needs the provisioner rook-ceph.cephfs.csi.ceph.com"
+  - expression: variables.shared || variables.type in ['', 'ext4', 'xfs', 'btrfs']
+    message: "csi.storage.k8s.io/fstype: use ext4, xfs or btrfs"
+  - expression: "!variables.shared || variables.type in ['', 'nacre'] || object.provisioner.contains('.cephfs.')"
+    message: "csi.storage.k8s.io/fstype: a shared volume is not formatted, so remove it"
+  - expression: "!variables.shared || !(variables.given[?'encrypted'].orValue('').lowerAscii() in ['true', 't', '1'])"
+    message: "parameters.encrypted: only block volumes can be encrypted"
+  - expression: variables.given[?'imageFormat'].orValue('2') == '2'
+    message: 'parameters.imageFormat: use "2"'
+  - expression: >-
+      variables.given[?'imageFeatures'].orValue('').split(',').all(f,
+      f.trim() in ['', 'layering', 'exclusive-lock', 'object-map', 'fast-diff', 'deep-flatten'])
+    message: "parameters.imageFeatures: use layering, exclusive-lock, object-map, fast-diff or deep-flatten"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cosi.nacre.io
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [objectstorage.k8s.io], apiVersions: [v1alpha1], operations: [UPDATE], resources: [buckets]}
+  variables:
+  - {name: first, expression: "object.metadata.?annotations[?'nacre.io/claim'].orValue('')"}
+  validations:
+  - expression: >-
+      variables.first == '' || object.spec.?bucketClaim == oldObject.spec.?bucketClaim ||
+      variables.first == object.spec.?bucketClaim[?'namespace'].orValue('') + '/' + object.spec.?bucketClaim.?name.orValue('')
+    messageExpression: "'this Bucket belongs to the claim ' + variables.first + ', as its annotation nacre.io/claim says'"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: sizes.nacre.io
+spec:
+  failurePolicy: Ignore
+  paramKind: {apiVersion: nacre.io/v1alpha1, kind: Cluster}
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [persistentvolumeclaims]}
+  matchConditions:
+  - name: own
+    expression: >-
+      object.metadata.?annotations[?'volume.kubernetes.io/storage-provisioner'].orValue('') in ["csi.nacre.io"]
+  variables:
+  - {name: size, expression: quantity(object.spec.resources.requests.storage)}
+  - {name: disks, expression: 'params.?status.?disks.orValue([]).map(d, int(d.?sizeBytes.orValue(0))).sum()'}
+  validations:
+  - expression: >-
+      !variables.size.isGreaterThan(quantity(oldObject.spec.resources.requests.storage)) || variables.disks == 0 ||
+      !variables.size.isGreaterThan(quantity('64Ti')) || !variables.size.isGreaterThan(quantity(string(variables.disks)))
+    message: "spec.resources.requests.storage is more than 64 TiB and than all disks together: request less"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: clusters.nacre.io
+spec:
+  policyName: clusters.nacre.io
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: blockpools.nacre.io
+spec:
+  policyName: blockpools.nacre.io
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: filesystems.nacre.io
+spec:
+  policyName: filesystems.nacre.io
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: objectstores.nacre.io
+spec:
+  policyName: objectstores.nacre.io
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: objectstoreusers.nacre.io
+spec:
+  policyName: objectstoreusers.nacre.io
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: backupschedules.nacre.io
+spec:
+  policyName: backupschedules.nacre.io
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: namespace.nacre.io
+spec: {policyName: namespace.nacre.io, validationActions: [Deny]}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: classes.nacre.io
+spec: {policyName: classes.nacre.io, validationActions: [Deny]}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cosi.nacre.io
+spec: {policyName: cosi.nacre.io, validationActions: [Deny]}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: sizes.nacre.io
+spec: {policyName: sizes.nacre.io, validationActions: [Deny], paramRef: {namespace: nacre, selector: {}, parameterNotFoundAction: Allow}}

@@ -49,6 +49,8 @@ spec:
         - --csi-resizer-image=registry.k8s.io/sig-storage/csi-resizer:v2.2.0
         - --csi-snapshotter-image=registry.k8s.io/sig-storage/csi-snapshotter:v8.6.0
         env:
+        - name: NACRE_PROGRESS_FILE
+          value: /tmp/progress
         - name: NACRE_NAMESPACE
           valueFrom:
             fieldRef: {fieldPath: metadata.namespace}
@@ -58,6 +60,12 @@ spec:
         # The default image of the daemons.
         - name: NACRE_IMAGE
           value: nacre:0.3.0
+        # While the operator is unready, the CSI controller's pod withdraws the cluster's status.
+        readinessProbe:
+          exec:
+            command: [sh, -c, 'at=$(cat /tmp/progress); [ -z "$at" ] || [ $(($(date +%s) - at)) -lt 60 ]']
+          periodSeconds: 10
+          timeoutSeconds: 10
         resources:
           requests:
             cpu: 10m

@@ -33,6 +33,23 @@ pub enum OperatorCommand {
         /// Print those of ceph.rook.io instead of nacre.io.
         #[arg(long)]
         rook: bool,
+        /// Print the admission policies for them instead.
+        #[arg(long)]
+        policies: bool,
+        /// Print those of objectbucket.io instead.
+        #[arg(long, conflicts_with_all = ["rook", "policies"])]
+        buckets: bool,
+    },
+    /// Withdraw the cluster's status and close its disruption budgets while the operator is down.
+    ///
+    /// The operator runs this beside the CSI controller.
+    Deputy {
+        /// Namespace of the operator.
+        #[arg(long)]
+        namespace: String,
+        /// The operator has this option.
+        #[arg(long)]
+        rook: bool,
     },
     /// Convert Rook's resources and storage classes to Nacre's, and print them as YAML.
     ///
@@ -74,6 +91,9 @@ pub struct RunArgs {
     /// Image of the sidecar for changed block tracking. Default: do not run it.
     #[arg(long, value_name = "IMAGE", env = "NACRE_CSI_SNAPSHOT_METADATA_IMAGE")]
     csi_snapshot_metadata_image: Option<String>,
+    /// Pull Secret for all pods that the operator creates; repeat for more.
+    #[arg(long, value_name = "NAME")]
+    image_pull_secret: Vec<String>,
 }
 
 impl OperatorCommand {
@@ -81,8 +101,13 @@ impl OperatorCommand {
         ensure!(matches!(context.format, Format::Human), "`nacre operator` has no JSON output");
         let yaml = match self {
             OperatorCommand::Run(args) => return args.run(),
-            OperatorCommand::Crds { rook } => {
-                resources::crds_yaml(if rook { Api::Rook } else { Api::Nacre })?
+            OperatorCommand::Deputy { namespace, rook } => {
+                return until_terminated(run::run_deputy(&namespace, rook));
+            }
+            OperatorCommand::Crds { buckets: true, .. } => resources::bucket_crds_yaml()?,
+            OperatorCommand::Crds { rook, policies, .. } => {
+                let print = if policies { resources::policies_yaml } else { resources::crds_yaml };
+                print(if rook { Api::Rook } else { Api::Nacre })?
             }
             OperatorCommand::Convert { file } => {
                 convert(&file).with_context(|| format!("cannot convert {}", file.display()))?
@@ -106,9 +131,6 @@ fn convert(file: &Path) -> anyhow::Result<String> {
 impl RunArgs {
     fn run(self) -> anyhow::Result<()> {
         ensure!(self.kubelet_dir.starts_with('/'), "--kubelet-dir must be an absolute path");
-        crate::memory::disable_huge_pages();
-        crate::memory::release_startup_code();
-        log::start();
         let options = Options {
             namespace: self.namespace,
             pod: host_name(),
@@ -126,13 +148,22 @@ impl RunArgs {
         let given = |image: Option<String>| image.filter(|image| !image.is_empty());
         extensions.addons_image = given(self.csi_addons_image);
         extensions.snapshot_metadata_image = given(self.csi_snapshot_metadata_image);
-        block_on(async {
-            // The first process of a container ignores signals that it does not handle.
-            let mut terminate = signal(SignalKind::terminate())?;
-            tokio::select! {
-                result = run::run_with(options, extensions, &administration::Commands) => result,
-                _ = terminate.recv() => Ok(()),
-            }
-        })?
+        extensions.deputy_image = Some(options.image.clone());
+        extensions.pull_secrets = self.image_pull_secret;
+        until_terminated(run::run_with(options, extensions, &administration::Commands))
     }
+}
+
+fn until_terminated(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    crate::memory::disable_huge_pages();
+    crate::memory::release_startup_code();
+    log::start();
+    block_on(async {
+        // The first process of a container ignores signals that it does not handle.
+        let mut terminate = signal(SignalKind::terminate())?;
+        tokio::select! {
+            result = work => result,
+            _ = terminate.recv() => Ok(()),
+        }
+    })?
 }

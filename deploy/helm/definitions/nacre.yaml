@@ -107,6 +107,15 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              external:
+                nullable: true
+                properties:
+                  enable:
+                    description: "Run only the CSI driver, for a cluster outside Kubernetes. It cannot be changed. Default: `false`."
+                    nullable: true
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               image:
                 description: "Container image of the daemons. Changing it starts a rolling upgrade. Default: the operator's own image."
                 nullable: true
@@ -129,6 +138,58 @@ spec:
                     minimum: 0
                     nullable: true
                     type: integer
+                  failureDomainLabel:
+                    description: "The label that names a node's zone for monitors. Default: `topology.kubernetes.io/zone`."
+                    nullable: true
+                    type: string
+                  stretchCluster:
+                    nullable: true
+                    properties:
+                      failureDomainLabel:
+                        description: "The label that names a node's zone. Default: `topology.kubernetes.io/zone`."
+                        nullable: true
+                        type: string
+                      zones:
+                        description: Two zones that each store half of every pool's replicas, and an arbiter.
+                        items:
+                          properties:
+                            arbiter:
+                              description: "Whether it has one monitor and no OSDs. Only for `stretchCluster`. Default: `false`."
+                              nullable: true
+                              type: boolean
+                            name:
+                              description: The value of the label.
+                              nullable: true
+                              type: string
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  volumeClaimTemplate:
+                    description: >-
+                      A claim's `spec`. Each new monitor gets such a claim in place of
+                      `dataDirHostPath`.
+                    nullable: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  zones:
+                    description: "The only zones for monitors. Default: all zones."
+                    items:
+                      properties:
+                        arbiter:
+                          description: "Whether it has one monitor and no OSDs. Only for `stretchCluster`. Default: `false`."
+                          nullable: true
+                          type: boolean
+                        name:
+                          description: The value of the label.
+                          nullable: true
+                          type: string
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               monitoring:
@@ -161,12 +222,156 @@ spec:
                 description: Where the daemons may run.
                 nullable: true
                 properties:
+                  all:
+                    description: Affinities, tolerations and spread constraints of all daemons, as in a pod.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  arbiter:
+                    description: The same for the monitor in the arbiter's zone, in place of `mon`.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  mon:
+                    description: >-
+                      The same for monitors. Each field replaces that of `all`, but tolerations add
+                      up.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   nodeSelector:
                     additionalProperties:
                       type: string
                     description: Labels that a node must have to run daemons. Volumes can be used on every node.
                     nullable: true
                     type: object
+                  osd:
+                    description: >-
+                      The same for OSDs, also those on claims. A node must satisfy the `nodeAffinity`
+                      of `all` too.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   tolerations:
                     description: Taints that the daemons tolerate, as in a pod.
                     items:
@@ -388,6 +593,10 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              restartPodsWithDeadMounts:
+                description: "Delete a pod whose volume has failed under it, if a controller creates it again. Default: `false`."
+                nullable: true
+                type: boolean
               skipUpgradeChecks:
                 description: "Upgrade the OSDs although a pool has fewer than 3 replicas. That pool's I/O pauses during each restart. All other checks still apply. Default: `false`."
                 nullable: true
@@ -416,7 +625,7 @@ spec:
                         name:
                           description: >-
                             A kernel name such as `sdb`, or a path such as
-                            `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+                            `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`. It can also be a partition, a logical volume or a multipath device.
                           nullable: true
                           type: string
                       type: object
@@ -448,7 +657,7 @@ spec:
                               name:
                                 description: >-
                                   A kernel name such as `sdb`, or a path such as
-                                  `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+                                  `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`. It can also be a partition, a logical volume or a multipath device.
                                 nullable: true
                                 type: string
                             type: object
@@ -463,6 +672,122 @@ spec:
                           description: Use every blank disk of this node.
                           nullable: true
                           type: boolean
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    type: array
+                  storageClassDeviceSets:
+                    description: Groups of OSDs on volume claims.
+                    items:
+                      properties:
+                        count:
+                          description: "Number of OSDs. Lowering it removes none. Default: `0`."
+                          minimum: 0
+                          nullable: true
+                          type: integer
+                        name:
+                          description: Start of the names of its claims.
+                          nullable: true
+                          type: string
+                        placement:
+                          description: Further affinities, tolerations and spread constraints of its pods.
+                          nullable: true
+                          properties:
+                            nodeAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            podAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            podAntiAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            tolerations:
+                              description: As in a pod.
+                              items:
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              type: array
+                            topologySpreadConstraints:
+                              description: As in a pod.
+                              items:
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              type: array
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        portable:
+                          description: "Whether the volumes can be attached to other nodes, so that an OSD leaves a lost node. Default: `false`."
+                          nullable: true
+                          type: boolean
+                        preparePlacement:
+                          description: Further ones that hold only until a claim is bound.
+                          nullable: true
+                          properties:
+                            nodeAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            podAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            podAntiAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            tolerations:
+                              description: As in a pod.
+                              items:
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              type: array
+                            topologySpreadConstraints:
+                              description: As in a pod.
+                              items:
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              type: array
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        resources:
+                          description: CPU and memory of each OSD, in place of `resources.osd`.
+                          nullable: true
+                          properties:
+                            limits:
+                              additionalProperties:
+                                x-kubernetes-int-or-string: true
+                              description: Maximum amounts, as in a pod.
+                              nullable: true
+                              type: object
+                            requests:
+                              additionalProperties:
+                                x-kubernetes-int-or-string: true
+                              description: Reserved amounts, as in a pod.
+                              nullable: true
+                              type: object
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        volumeClaimTemplates:
+                          description: "One claim, with `volumeMode: Block`. A larger request grows the existing claims."
+                          items:
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          type: array
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     nullable: true
@@ -502,6 +827,10 @@ spec:
               rule: >-
                 (self.?network.?hostNetwork.orValue(false)) in
                 [oldSelf.?network.?hostNetwork.orValue(false)]
+            - message: external.enable cannot be changed after creation
+              rule: >-
+                (self.?external.?enable.orValue(false)) in
+                [oldSelf.?external.?enable.orValue(false)]
           status:
             description: The status of a `Cluster`.
             properties:
@@ -647,6 +976,16 @@ spec:
           spec:
             description: A replicated or erasure-coded pool.
             properties:
+              crushRoot:
+                description: >-
+                  Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
+                  be changed.
+                nullable: true
+                type: string
+              deviceClass:
+                description: Use only the OSDs of this class, such as `ssd`. It cannot be changed.
+                nullable: true
+                type: string
               erasureCoded:
                 description: >-
                   Erasure coding. Adding, changing or removing it converts the data while the
@@ -666,10 +1005,19 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               failureDomain:
-                description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                description: "What no two replicas share: `osd`, `host`, or a domain from the nodes' labels, such as `rack` or `zone`. It cannot be changed. Default: `host`."
                 enum:
                 - host
                 - osd
+                - chassis
+                - rack
+                - row
+                - pdu
+                - pod
+                - room
+                - datacenter
+                - zone
+                - region
                 type: string
               mirroring:
                 description: Mirroring to the pool of the same name in another cluster.
@@ -713,6 +1061,10 @@ spec:
                 description: Replication.
                 nullable: true
                 properties:
+                  replicasPerFailureDomain:
+                    description: In a stretch cluster, half of `size`.
+                    nullable: true
+                    type: integer
                   requireSafeReplicaSize:
                     description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
                     nullable: true
@@ -846,6 +1198,16 @@ spec:
                 items:
                   description: The data pool of a file system.
                   properties:
+                    crushRoot:
+                      description: >-
+                        Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
+                        be changed.
+                      nullable: true
+                      type: string
+                    deviceClass:
+                      description: Use only the OSDs of this class, such as `ssd`. It cannot be changed.
+                      nullable: true
+                      type: string
                     erasureCoded:
                       description: >-
                         Erasure coding. Adding, changing or removing it converts the data while the
@@ -865,10 +1227,19 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     failureDomain:
-                      description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                      description: "What no two replicas share: `osd`, `host`, or a domain from the nodes' labels, such as `rack` or `zone`. It cannot be changed. Default: `host`."
                       enum:
                       - host
                       - osd
+                      - chassis
+                      - rack
+                      - row
+                      - pdu
+                      - pod
+                      - room
+                      - datacenter
+                      - zone
+                      - region
                       type: string
                     name:
                       description: "The pool's name is that of the file system, a hyphen, and this. It cannot be changed. Default: `data0`."
@@ -878,6 +1249,10 @@ spec:
                       description: Replication.
                       nullable: true
                       properties:
+                        replicasPerFailureDomain:
+                          description: In a stretch cluster, half of `size`.
+                          nullable: true
+                          type: integer
                         requireSafeReplicaSize:
                           description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
                           nullable: true
@@ -899,16 +1274,39 @@ spec:
                 description: The pool for directories and inodes, named `NAME-metadata`.
                 nullable: true
                 properties:
+                  crushRoot:
+                    description: >-
+                      Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
+                      be changed.
+                    nullable: true
+                    type: string
+                  deviceClass:
+                    description: Use only the OSDs of this class, such as `ssd`. It cannot be changed.
+                    nullable: true
+                    type: string
                   failureDomain:
-                    description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                    description: "What no two replicas share: `osd`, `host`, or a domain from the nodes' labels, such as `rack` or `zone`. It cannot be changed. Default: `host`."
                     enum:
                     - host
                     - osd
+                    - chassis
+                    - rack
+                    - row
+                    - pdu
+                    - pod
+                    - room
+                    - datacenter
+                    - zone
+                    - region
                     type: string
                   replicated:
                     description: Replication.
                     nullable: true
                     properties:
+                      replicasPerFailureDomain:
+                        description: In a stretch cluster, half of `size`.
+                        nullable: true
+                        type: integer
                       requireSafeReplicaSize:
                         description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
                         nullable: true
@@ -926,6 +1324,41 @@ spec:
                 description: The metadata servers.
                 nullable: true
                 properties:
+                  placement:
+                    description: As `placement.mon` of the `Cluster`, for these pods.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   resources:
                     description: CPU and memory of each of the two servers.
                     nullable: true
@@ -1064,6 +1497,16 @@ spec:
                 description: The pool for objects, buckets and accounts.
                 nullable: true
                 properties:
+                  crushRoot:
+                    description: >-
+                      Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
+                      be changed.
+                    nullable: true
+                    type: string
+                  deviceClass:
+                    description: Use only the OSDs of this class, such as `ssd`. It cannot be changed.
+                    nullable: true
+                    type: string
                   erasureCoded:
                     description: >-
                       Erasure coding. Adding, changing or removing it converts the data while the
@@ -1083,15 +1526,28 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   failureDomain:
-                    description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                    description: "What no two replicas share: `osd`, `host`, or a domain from the nodes' labels, such as `rack` or `zone`. It cannot be changed. Default: `host`."
                     enum:
                     - host
                     - osd
+                    - chassis
+                    - rack
+                    - row
+                    - pdu
+                    - pod
+                    - room
+                    - datacenter
+                    - zone
+                    - region
                     type: string
                   replicated:
                     description: Replication.
                     nullable: true
                     properties:
+                      replicasPerFailureDomain:
+                        description: In a stretch cluster, half of `size`.
+                        nullable: true
+                        type: integer
                       requireSafeReplicaSize:
                         description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
                         nullable: true
@@ -1130,6 +1586,41 @@ spec:
                     minimum: 0
                     nullable: true
                     type: integer
+                  placement:
+                    description: As `placement.mon` of the `Cluster`, for these pods.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   port:
                     description: Port of the Service for plain HTTP. Set either this or `securePort`.
                     maximum: 65535

@@ -105,6 +105,15 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              external:
+                nullable: true
+                properties:
+                  enable:
+                    description: "Run only the CSI driver, for a cluster outside Kubernetes. It cannot be changed. Default: `false`."
+                    nullable: true
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               image:
                 description: "Container image of the daemons. Changing it starts a rolling upgrade. Default: the operator's own image."
                 nullable: true
@@ -127,6 +136,58 @@ spec:
                     minimum: 0
                     nullable: true
                     type: integer
+                  failureDomainLabel:
+                    description: "The label that names a node's zone for monitors. Default: `topology.kubernetes.io/zone`."
+                    nullable: true
+                    type: string
+                  stretchCluster:
+                    nullable: true
+                    properties:
+                      failureDomainLabel:
+                        description: "The label that names a node's zone. Default: `topology.kubernetes.io/zone`."
+                        nullable: true
+                        type: string
+                      zones:
+                        description: Two zones that each store half of every pool's replicas, and an arbiter.
+                        items:
+                          properties:
+                            arbiter:
+                              description: "Whether it has one monitor and no OSDs. Only for `stretchCluster`. Default: `false`."
+                              nullable: true
+                              type: boolean
+                            name:
+                              description: The value of the label.
+                              nullable: true
+                              type: string
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  volumeClaimTemplate:
+                    description: >-
+                      A claim's `spec`. Each new monitor gets such a claim in place of
+                      `dataDirHostPath`.
+                    nullable: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  zones:
+                    description: "The only zones for monitors. Default: all zones."
+                    items:
+                      properties:
+                        arbiter:
+                          description: "Whether it has one monitor and no OSDs. Only for `stretchCluster`. Default: `false`."
+                          nullable: true
+                          type: boolean
+                        name:
+                          description: The value of the label.
+                          nullable: true
+                          type: string
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               monitoring:
@@ -162,12 +223,156 @@ spec:
                 description: Where the daemons may run.
                 nullable: true
                 properties:
+                  all:
+                    description: Affinities, tolerations and spread constraints of all daemons, as in a pod.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  arbiter:
+                    description: The same for the monitor in the arbiter's zone, in place of `mon`.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  mon:
+                    description: >-
+                      The same for monitors. Each field replaces that of `all`, but tolerations add
+                      up.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   nodeSelector:
                     additionalProperties:
                       type: string
                     description: Labels that a node must have to run daemons. Volumes can be used on every node.
                     nullable: true
                     type: object
+                  osd:
+                    description: >-
+                      The same for OSDs, also those on claims. A node must satisfy the `nodeAffinity`
+                      of `all` too.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   tolerations:
                     description: Taints that the daemons tolerate, as in a pod.
                     items:
@@ -389,6 +594,10 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              restartPodsWithDeadMounts:
+                description: "Delete a pod whose volume has failed under it, if a controller creates it again. Default: `false`."
+                nullable: true
+                type: boolean
               skipUpgradeChecks:
                 description: "Upgrade the OSDs although a pool has fewer than 3 replicas. That pool's I/O pauses during each restart. All other checks still apply. Default: `false`."
                 nullable: true
@@ -417,7 +626,7 @@ spec:
                         name:
                           description: >-
                             A kernel name such as `sdb`, or a path such as
-                            `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+                            `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`. It can also be a partition, a logical volume or a multipath device.
                           nullable: true
                           type: string
                       type: object
@@ -449,7 +658,7 @@ spec:
                               name:
                                 description: >-
                                   A kernel name such as `sdb`, or a path such as
-                                  `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+                                  `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`. It can also be a partition, a logical volume or a multipath device.
                                 nullable: true
                                 type: string
                             type: object
@@ -464,6 +673,122 @@ spec:
                           description: Use every blank disk of this node.
                           nullable: true
                           type: boolean
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    type: array
+                  storageClassDeviceSets:
+                    description: Groups of OSDs on volume claims.
+                    items:
+                      properties:
+                        count:
+                          description: "Number of OSDs. Lowering it removes none. Default: `0`."
+                          minimum: 0
+                          nullable: true
+                          type: integer
+                        name:
+                          description: Start of the names of its claims.
+                          nullable: true
+                          type: string
+                        placement:
+                          description: Further affinities, tolerations and spread constraints of its pods.
+                          nullable: true
+                          properties:
+                            nodeAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            podAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            podAntiAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            tolerations:
+                              description: As in a pod.
+                              items:
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              type: array
+                            topologySpreadConstraints:
+                              description: As in a pod.
+                              items:
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              type: array
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        portable:
+                          description: "Whether the volumes can be attached to other nodes, so that an OSD leaves a lost node. Default: `false`."
+                          nullable: true
+                          type: boolean
+                        preparePlacement:
+                          description: Further ones that hold only until a claim is bound.
+                          nullable: true
+                          properties:
+                            nodeAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            podAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            podAntiAffinity:
+                              description: As in a pod.
+                              nullable: true
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            tolerations:
+                              description: As in a pod.
+                              items:
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              type: array
+                            topologySpreadConstraints:
+                              description: As in a pod.
+                              items:
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              type: array
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        resources:
+                          description: CPU and memory of each OSD, in place of `resources.osd`.
+                          nullable: true
+                          properties:
+                            limits:
+                              additionalProperties:
+                                x-kubernetes-int-or-string: true
+                              description: Maximum amounts, as in a pod.
+                              nullable: true
+                              type: object
+                            requests:
+                              additionalProperties:
+                                x-kubernetes-int-or-string: true
+                              description: Reserved amounts, as in a pod.
+                              nullable: true
+                              type: object
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        volumeClaimTemplates:
+                          description: "One claim, with `volumeMode: Block`. A larger request grows the existing claims."
+                          items:
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          type: array
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     nullable: true
@@ -504,6 +829,10 @@ spec:
                 (self.?network.?hostNetwork.orValue(false) ||
                 self.?network.?provider.orValue('') == 'host') in [oldSelf.?network.?hostNetwork.orValue(false) ||
                 oldSelf.?network.?provider.orValue('') == 'host']
+            - message: external.enable cannot be changed after creation
+              rule: >-
+                (self.?external.?enable.orValue(false)) in
+                [oldSelf.?external.?enable.orValue(false)]
           status:
             description: The status of a `Cluster`.
             properties:
@@ -649,6 +978,16 @@ spec:
           spec:
             description: A replicated or erasure-coded pool.
             properties:
+              crushRoot:
+                description: >-
+                  Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
+                  be changed.
+                nullable: true
+                type: string
+              deviceClass:
+                description: Use only the OSDs of this class, such as `ssd`. It cannot be changed.
+                nullable: true
+                type: string
               erasureCoded:
                 description: >-
                   Erasure coding. Adding, changing or removing it converts the data while the
@@ -668,10 +1007,19 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               failureDomain:
-                description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                description: "What no two replicas share: `osd`, `host`, or a domain from the nodes' labels, such as `rack` or `zone`. It cannot be changed. Default: `host`."
                 enum:
                 - host
                 - osd
+                - chassis
+                - rack
+                - row
+                - pdu
+                - pod
+                - room
+                - datacenter
+                - zone
+                - region
                 type: string
               mirroring:
                 description: Mirroring to the pool of the same name in another cluster.
@@ -715,6 +1063,10 @@ spec:
                 description: Replication.
                 nullable: true
                 properties:
+                  replicasPerFailureDomain:
+                    description: In a stretch cluster, half of `size`.
+                    nullable: true
+                    type: integer
                   requireSafeReplicaSize:
                     description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
                     nullable: true
@@ -799,8 +1151,8 @@ spec:
         - spec
         type: object
         x-kubernetes-validations:
-        - message: use a name of 1 to 40 lower-case letters, digits and hyphens
-          rule: self.metadata.name.matches('^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$')
+        - message: use a name of at most 63 characters
+          rule: size(self.metadata.name) <= 63
     served: true
     storage: true
     subresources:
@@ -848,6 +1200,16 @@ spec:
                 items:
                   description: The data pool of a file system.
                   properties:
+                    crushRoot:
+                      description: >-
+                        Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
+                        be changed.
+                      nullable: true
+                      type: string
+                    deviceClass:
+                      description: Use only the OSDs of this class, such as `ssd`. It cannot be changed.
+                      nullable: true
+                      type: string
                     erasureCoded:
                       description: >-
                         Erasure coding. Adding, changing or removing it converts the data while the
@@ -867,10 +1229,19 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     failureDomain:
-                      description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                      description: "What no two replicas share: `osd`, `host`, or a domain from the nodes' labels, such as `rack` or `zone`. It cannot be changed. Default: `host`."
                       enum:
                       - host
                       - osd
+                      - chassis
+                      - rack
+                      - row
+                      - pdu
+                      - pod
+                      - room
+                      - datacenter
+                      - zone
+                      - region
                       type: string
                     name:
                       description: "The pool's name is that of the file system, a hyphen, and this. It cannot be changed. Default: `data0`."
@@ -880,6 +1251,10 @@ spec:
                       description: Replication.
                       nullable: true
                       properties:
+                        replicasPerFailureDomain:
+                          description: In a stretch cluster, half of `size`.
+                          nullable: true
+                          type: integer
                         requireSafeReplicaSize:
                           description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
                           nullable: true
@@ -901,16 +1276,39 @@ spec:
                 description: The pool for directories and inodes, named `NAME-metadata`.
                 nullable: true
                 properties:
+                  crushRoot:
+                    description: >-
+                      Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
+                      be changed.
+                    nullable: true
+                    type: string
+                  deviceClass:
+                    description: Use only the OSDs of this class, such as `ssd`. It cannot be changed.
+                    nullable: true
+                    type: string
                   failureDomain:
-                    description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                    description: "What no two replicas share: `osd`, `host`, or a domain from the nodes' labels, such as `rack` or `zone`. It cannot be changed. Default: `host`."
                     enum:
                     - host
                     - osd
+                    - chassis
+                    - rack
+                    - row
+                    - pdu
+                    - pod
+                    - room
+                    - datacenter
+                    - zone
+                    - region
                     type: string
                   replicated:
                     description: Replication.
                     nullable: true
                     properties:
+                      replicasPerFailureDomain:
+                        description: In a stretch cluster, half of `size`.
+                        nullable: true
+                        type: integer
                       requireSafeReplicaSize:
                         description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
                         nullable: true
@@ -928,6 +1326,41 @@ spec:
                 description: The metadata servers.
                 nullable: true
                 properties:
+                  placement:
+                    description: As `placement.mon` of the `Cluster`, for these pods.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   resources:
                     description: CPU and memory of each of the two servers.
                     nullable: true
@@ -1066,6 +1499,16 @@ spec:
                 description: The pool for objects, buckets and accounts.
                 nullable: true
                 properties:
+                  crushRoot:
+                    description: >-
+                      Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
+                      be changed.
+                    nullable: true
+                    type: string
+                  deviceClass:
+                    description: Use only the OSDs of this class, such as `ssd`. It cannot be changed.
+                    nullable: true
+                    type: string
                   erasureCoded:
                     description: >-
                       Erasure coding. Adding, changing or removing it converts the data while the
@@ -1085,15 +1528,28 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   failureDomain:
-                    description: "Each replica is stored on a different `host`, or only on a different `osd`. It cannot be changed. Default: `host`."
+                    description: "What no two replicas share: `osd`, `host`, or a domain from the nodes' labels, such as `rack` or `zone`. It cannot be changed. Default: `host`."
                     enum:
                     - host
                     - osd
+                    - chassis
+                    - rack
+                    - row
+                    - pdu
+                    - pod
+                    - room
+                    - datacenter
+                    - zone
+                    - region
                     type: string
                   replicated:
                     description: Replication.
                     nullable: true
                     properties:
+                      replicasPerFailureDomain:
+                        description: In a stretch cluster, half of `size`.
+                        nullable: true
+                        type: integer
                       requireSafeReplicaSize:
                         description: "Refuse a size of 1, with which one failed disk loses data. Default: `true`."
                         nullable: true
@@ -1132,6 +1588,41 @@ spec:
                     minimum: 0
                     nullable: true
                     type: integer
+                  placement:
+                    description: As `placement.mon` of the `Cluster`, for these pods.
+                    nullable: true
+                    properties:
+                      nodeAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      podAntiAffinity:
+                        description: As in a pod.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      tolerations:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                      topologySpreadConstraints:
+                        description: As in a pod.
+                        items:
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        type: array
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   port:
                     description: Port of the Service for plain HTTP. Set either this or `securePort`.
                     maximum: 65535
@@ -1446,6 +1937,881 @@ spec:
         x-kubernetes-validations:
         - message: use a name of 1 to 40 lower-case letters, digits and hyphens
           rule: self.metadata.name.matches('^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$')
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: cephobjectstoreaccounts.ceph.rook.io
+spec:
+  group: ceph.rook.io
+  names:
+    categories:
+    - nacre
+    kind: CephObjectStoreAccount
+    plural: cephobjectstoreaccounts
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: An S3 account whose keys can manage IAM users.
+        properties:
+          spec:
+            description: An S3 account whose keys can manage IAM users.
+            properties:
+              store:
+                description: Name of the object store. It cannot be changed.
+                nullable: true
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+            x-kubernetes-validations:
+            - message: store cannot be changed after creation
+              rule: (self.?store.orValue('')) in [oldSelf.?store.orValue('')]
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of at most 63 characters
+          rule: size(self.metadata.name) <= 63
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: cephclients.ceph.rook.io
+spec:
+  group: ceph.rook.io
+  names:
+    categories:
+    - nacre
+    kind: CephClient
+    plural: cephclients
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: A credential, which the operator writes to a Secret.
+        properties:
+          spec:
+            description: A credential, which the operator writes to a Secret.
+            properties:
+              caps:
+                additionalProperties:
+                  type: string
+                description: Capabilities by service, in Ceph's syntax.
+                nullable: true
+                type: object
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of at most 63 characters
+          rule: size(self.metadata.name) <= 63
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: cephcosidrivers.ceph.rook.io
+spec:
+  group: ceph.rook.io
+  names:
+    categories:
+    - nacre
+    kind: CephCOSIDriver
+    plural: cephcosidrivers
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: It starts no pod, because the operator serves COSI itself.
+        properties:
+          spec:
+            description: It starts no pod, because the operator serves COSI itself.
+            properties:
+              deploymentStrategy:
+                description: "`Auto` or `Always`."
+                nullable: true
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of at most 63 characters
+          rule: size(self.metadata.name) <= 63
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: cephfilesystemmirrors.ceph.rook.io
+spec:
+  group: ceph.rook.io
+  names:
+    categories:
+    - nacre
+    kind: CephFilesystemMirror
+    plural: cephfilesystemmirrors
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: It starts no pod, because the monitors run what `nacre mirror` sets up.
+        properties:
+          spec:
+            description: It starts no pod, because the monitors run what `nacre mirror` sets up.
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of at most 63 characters
+          rule: size(self.metadata.name) <= 63
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: cephfilesystemsubvolumegroups.ceph.rook.io
+spec:
+  group: ceph.rook.io
+  names:
+    categories:
+    - nacre
+    kind: CephFilesystemSubVolumeGroup
+    plural: cephfilesystemsubvolumegroups
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: It creates nothing, because every shared volume is a separate tree already.
+        properties:
+          spec:
+            description: It creates nothing, because every shared volume is a separate tree already.
+            properties:
+              filesystemName:
+                description: Name of the file system.
+                nullable: true
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of at most 63 characters
+          rule: size(self.metadata.name) <= 63
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: cephblockpoolradosnamespaces.ceph.rook.io
+spec:
+  group: ceph.rook.io
+  names:
+    categories:
+    - nacre
+    kind: CephBlockPoolRadosNamespace
+    plural: cephblockpoolradosnamespaces
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          A namespace in a block pool. A StorageClass chooses it by the `clusterID` in
+          `status.info`.
+        properties:
+          spec:
+            description: >-
+              A namespace in a block pool. A StorageClass chooses it by the `clusterID` in
+              `status.info`.
+            properties:
+              blockPoolName:
+                description: Name of the pool. It cannot be changed.
+                nullable: true
+                type: string
+              name:
+                description: "Name of the namespace. It cannot be changed. Default: that of the resource."
+                nullable: true
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+            x-kubernetes-validations:
+            - message: blockPoolName cannot be changed after creation
+              rule: (self.?blockPoolName.orValue('')) in [oldSelf.?blockPoolName.orValue('')]
+            - message: name cannot be changed after creation
+              rule: (self.?name.orValue('')) in [oldSelf.?name.orValue('')]
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of at most 63 characters
+          rule: size(self.metadata.name) <= 63
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: cephbucketnotifications.ceph.rook.io
+spec:
+  group: ceph.rook.io
+  names:
+    categories:
+    - nacre
+    kind: CephBucketNotification
+    plural: cephbucketnotifications
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: "Events of the claims that have the label `bucket-notification-NAME: NAME`."
+        properties:
+          spec:
+            description: "Events of the claims that have the label `bucket-notification-NAME: NAME`."
+            properties:
+              events:
+                description: "Such as `s3:ObjectCreated:*`. Default: all creations and removals."
+                items:
+                  type: string
+                nullable: true
+                type: array
+              filter:
+                nullable: true
+                properties:
+                  keyFilters:
+                    description: What the keys must start and end with.
+                    items:
+                      properties:
+                        name:
+                          description: "`prefix` or `suffix`."
+                          nullable: true
+                          type: string
+                        value:
+                          nullable: true
+                          type: string
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              topic:
+                description: Name of a CephBucketTopic in the same namespace.
+                nullable: true
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of at most 63 characters
+          rule: size(self.metadata.name) <= 63
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/part-of: nacre
+  name: cephbuckettopics.ceph.rook.io
+spec:
+  group: ceph.rook.io
+  names:
+    categories:
+    - nacre
+    kind: CephBucketTopic
+    plural: cephbuckettopics
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: A receiver of buckets' events.
+        properties:
+          spec:
+            description: A receiver of buckets' events.
+            properties:
+              endpoint:
+                nullable: true
+                properties:
+                  http:
+                    nullable: true
+                    properties:
+                      disableVerifySSL:
+                        description: "Refused with HTTPS, where the certificate is always verified. Default: `false`."
+                        nullable: true
+                        type: boolean
+                      uri:
+                        description: The URL that events are posted to.
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              objectStoreName:
+                nullable: true
+                type: string
+              objectStoreNamespace:
+                nullable: true
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            description: The status of any resource.
+            properties:
+              conditions:
+                description: Conditions, such as `Ready` for `kubectl wait`.
+                items:
+                  description: A Kubernetes condition.
+                  properties:
+                    lastTransitionTime:
+                      description: When `status` last changed, in RFC 3339 format.
+                      type: string
+                    message:
+                      description: The cause, in a sentence.
+                      type: string
+                    reason:
+                      description: The cause, in one word.
+                      type: string
+                    status:
+                      description: "`True` or `False`."
+                      type: string
+                    type:
+                      description: Name of the condition.
+                      type: string
+                  type: object
+                type: array
+              ignoredFields:
+                description: Fields of a Rook resource that have no effect, each with the reason.
+                items:
+                  type: string
+                type: array
+              info:
+                additionalProperties:
+                  type: string
+                description: How to use the resource, such as its `endpoint` or `secretName`.
+                type: object
+              message:
+                description: What the operator is waiting for, or what to do.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                type: integer
+              phase:
+                description: "`Progressing`, `Ready`, `Deleting`, or `Failure` if you must change something."
+                enum:
+                - Progressing
+                - Ready
+                - Failure
+                - Deleting
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: use a name of at most 63 characters
+          rule: size(self.metadata.name) <= 63
     served: true
     storage: true
     subresources:

@@ -17,7 +17,8 @@ rules:
 {{- end }}
 {{- $kinds := list "clusters" "blockpools" "filesystems" "objectstores" "objectstoreusers" }}
 {{- range $group, $prefix := $groups }}
-{{- $kinds := append $kinds (ternary "rbdmirrors" "backupschedules" (eq $prefix "ceph")) }}
+{{- $rooks := "rbdmirrors objectstoreaccounts clients cosidrivers filesystemmirrors filesystemsubvolumegroups blockpoolradosnamespaces" }}
+{{- $kinds := concat $kinds (splitList " " (ternary $rooks "backupschedules" (eq $prefix "ceph"))) }}
 - apiGroups: [{{ $group }}]
   resources:
   {{- range $kinds }}
@@ -32,7 +33,7 @@ rules:
   verbs: [patch]
 {{- end }}
 - apiGroups: [""]
-  resources: [secrets, services]
+  resources: [secrets, services, persistentvolumeclaims]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [apps]
   resources: [deployments, daemonsets]
@@ -45,7 +46,10 @@ rules:
   verbs: [get, create, patch, delete]
 - apiGroups: [""]
   resources: [pods]
-  verbs: [get, list, watch, delete]
+  verbs: [get, list, watch, patch, delete]
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [list]
 - apiGroups: [""]
   resources: [events]
   verbs: [list, create]
@@ -76,9 +80,13 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [nodes]
-  verbs: [list, watch]
+  verbs: [get, list, watch]
+# A blank disk can be a volume of another driver that is on its way to a pod.
 - apiGroups: [""]
-  resources: [persistentvolumes]
+  resources: [persistentvolumes, pods]
+  verbs: [list]
+- apiGroups: [storage.k8s.io]
+  resources: [volumeattachments]
   verbs: [list]
 - apiGroups: [snapshot.storage.k8s.io]
   resources: [volumesnapshotcontents]

@@ -1,6 +1,13 @@
-{{- if and .Values.rook (ne .Release.Namespace "rook-ceph") }}
+{{- if and .Values.rook (not (has .Release.Namespace (list "rook-ceph" "rook-ceph-external"))) }}
 {{- fail "rook=true needs --namespace rook-ceph, which is part of Rook's provisioner names" }}
 {{- end }}
+{{- $labels := dig "metadata" "labels" dict (lookup "v1" "Namespace" "" .Release.Namespace) }}
+{{- $label := "pod-security.kubernetes.io/enforce" }}
+{{- $level := get $labels $label | default (ternary "baseline" "privileged" (eq .Values.platform "talos")) }}
+{{- if and $labels (ne $level "privileged") (ne .Values.platform "openshift") }}
+{{- fail (printf "Pod Security refuses the pods that use disks: run `kubectl label namespace %s %s=privileged --overwrite`" .Release.Namespace $label) }}
+{{- end }}
+{{- $kubeletRoot := ternary "/var/snap/microk8s/common" "" (eq .Values.platform "microk8s") }}
 {{- $other := printf "%s-agent" (ternary "nacre" "rook-ceph" .Values.rook) }}
 {{- if lookup "apps/v1" "DaemonSet" .Release.Namespace $other }}
 {{- fail (printf "a running cluster cannot change its names: set rook=%t" (not .Values.rook)) }}
@@ -46,7 +53,7 @@ spec:
         {{- if .Values.rook }}
         - --rook
         {{- end }}
-        - --kubelet-dir={{ .Values.csi.kubeletDir }}
+        - --kubelet-dir={{ .Values.csi.kubeletDir | default (print $kubeletRoot "/var/lib/kubelet") }}
         - --csi-provisioner-image={{ .Values.csi.provisionerImage }}
         - --csi-resizer-image={{ .Values.csi.resizerImage }}
         - --csi-snapshotter-image={{ .Values.csi.snapshotterImage }}
@@ -56,7 +63,12 @@ spec:
         {{- with .Values.csi.snapshotMetadataImage }}
         - --csi-snapshot-metadata-image={{ . }}
         {{- end }}
+        {{- range .Values.imagePullSecrets }}
+        - --image-pull-secret={{ .name }}
+        {{- end }}
         env:
+        - name: NACRE_PROGRESS_FILE
+          value: /tmp/progress
         - name: NACRE_NAMESPACE
           valueFrom:
             fieldRef: {fieldPath: metadata.namespace}
@@ -66,6 +78,12 @@ spec:
         # The default image of the daemons.
         - name: NACRE_IMAGE
           value: {{ include "nacre.image" . }}
+        # While the operator is unready, the CSI controller's pod withdraws the cluster's status.
+        readinessProbe:
+          exec:
+            command: [sh, -c, 'at=$(cat /tmp/progress); [ -z "$at" ] || [ $(($(date +%s) - at)) -lt 60 ]']
+          periodSeconds: 10
+          timeoutSeconds: 10
         resources: {{- toYaml .Values.resources | nindent 10 }}
         securityContext:
           allowPrivilegeEscalation: false

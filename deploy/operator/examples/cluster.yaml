@@ -11,7 +11,7 @@ spec:
   storage:
     useAllNodes: true
     useAllDevices: true
-    # Set a filter if another CSI driver attaches cloud or NVMe-oF volumes to the nodes.
+    # Set a filter if anything but Kubernetes attaches blank disks to the nodes.
     # deviceFilter: ^sd[b-d]$
   dashboard:
     enabled: true

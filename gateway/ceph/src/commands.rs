@@ -7,6 +7,7 @@ mod auth;
 mod replies;
 mod table;
 
+pub use auth::translate_caps;
 pub use table::{from_words, usage};
 
 use crate::{Error, Result, equivalents};

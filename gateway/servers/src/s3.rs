@@ -2,6 +2,7 @@
 
 mod background;
 pub(crate) mod certificate;
+pub mod claims;
 mod delivery;
 mod feed;
 pub mod integrations;

@@ -8,6 +8,7 @@ mod deletion;
 mod disks;
 mod disruption;
 mod input;
+mod layout;
 mod monitors;
 mod osds;
 mod output;
@@ -19,6 +20,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use input::*;
+pub use layout::Layout;
 pub use output::*;
 pub use pools::store_pool;
 pub use services::RETAINED;
@@ -33,6 +35,7 @@ struct Planner<'a> {
     desired: &'a Desired,
     spec: &'a ClusterSpec,
     seen: &'a Observed,
+    layout: &'a Layout,
     /// The workloads that should run.
     wanted: BTreeSet<Workload>,
     is_changing_monitors: bool,
@@ -45,10 +48,16 @@ struct Planner<'a> {
 /// Returns the next steps and the statuses. Repeated until it has no steps, it reaches the specs, or
 /// statuses that say what is in the way.
 pub fn plan(desired: &Desired, seen: &Observed) -> Plan {
+    plan_with(desired, seen, &Layout::default())
+}
+
+/// The same with zones and claims.
+pub fn plan_with(desired: &Desired, seen: &Observed, layout: &Layout) -> Plan {
     let mut planner = Planner {
         desired,
         spec: &desired.cluster,
         seen,
+        layout,
         wanted: BTreeSet::from([Workload::Agent]),
         is_changing_monitors: false,
         failures: Vec::new(),

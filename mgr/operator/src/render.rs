@@ -5,18 +5,21 @@
 //! CSI driver's node pods are privileged, and no storage daemon has a service account token.
 
 mod budgets;
+pub(crate) mod claims;
 mod context;
 pub mod csi;
 mod daemons;
 mod frontends;
 mod monitoring;
 mod pod;
+pub(crate) mod scheduling;
 mod secrets;
 mod tuning;
 
 pub use budgets::{mds_budget, mon_budget, osd_budget, s3_budget};
+pub use claims::CLAIM_DEVICE_FILE;
 pub use context::*;
-pub use daemons::{MON_PORT, agent, mds, mon, mon_service, osd};
+pub use daemons::{MON_PORT, STORAGE_VARIABLE, agent, mds, mon, mon_service, osd, recovery_port};
 pub use frontends::{add_endpoints, dashboard, dashboard_service, s3, s3_service, toolbox};
 pub use monitoring::{metrics_service, prometheus_rule, service_monitor};
 pub use pod::{RUN_DIR, SECRET_DIR};

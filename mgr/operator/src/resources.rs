@@ -3,7 +3,9 @@
 //! Fields have Rook's names wherever they mean the same. The doc comments of the spec and status
 //! types are also the text of `kubectl explain` and of the field reference.
 
+mod admission;
 mod cluster;
+pub(crate) mod companions;
 mod convert;
 mod copies;
 mod crd;
@@ -11,18 +13,22 @@ mod encryption;
 mod endpoints;
 mod erasure;
 mod kind;
+pub(crate) mod layout;
 mod parse;
 mod pools;
-mod rook;
+pub(crate) mod reach;
+pub(crate) mod rook;
+pub(crate) mod scheduling;
 mod status;
 mod tuning;
 mod validate;
 
+pub use admission::policies_yaml;
 pub use cluster::*;
 pub use convert::{ConvertError, convert};
 pub(crate) use copies::{BACKUP_SCHEDULE, RBD_MIRROR, check_rbd_mirror};
 pub use copies::{BackupScheduleSpec, Mirroring, Retention};
-pub use crd::{all_crds, crds, crds_yaml};
+pub use crd::{all_crds, bucket_crds_yaml, crds, crds_yaml};
 pub use endpoints::{Console, Endpoints};
 pub use kind::{Api, Kind};
 pub use parse::{Invalid, Parsed, Spec, Whole, parse, parse_whole, parse_with_erasure};

@@ -3,12 +3,15 @@
 use anyhow::{Context as _, Result};
 use nacre_admin::auth::Entity;
 use nacre_backup::{Access, Retention, Schedule};
-use nacre_bucket::Store;
+use nacre_bucket::{Bucket, Store};
 use nacre_client::Cluster;
 use nacre_mirror::peer::{self, Settings};
+use nacre_net::tls::Credentials;
 use nacre_operator::resources::{BackupScheduleSpec, Mirroring};
-use nacre_operator::run::{Administration, Pending};
+use nacre_operator::run::{Administration, BucketSettings, Pending};
+use nacre_s3::archive::Archive;
 use nacre_s3::{KeyPair, Seal};
+use nacre_servers::s3::claims;
 use nacre_telemetry::metrics;
 use std::collections::BTreeMap;
 
@@ -32,6 +35,71 @@ impl Administration for Commands {
             let key = Seal::open(store.pool()).await?.open_secret(id, sealed);
             key.ok_or_else(|| anyhow::anyhow!("the stored key {id} is damaged: delete its Secret"))
         })
+    }
+
+    fn create_limited_key<'a>(
+        &self,
+        store: &'a Store,
+        user: &'a str,
+        id: &'a str,
+        policy: &'a str,
+    ) -> Pending<'a, String> {
+        Box::pin(async move {
+            nacre_s3::check_key_policy(policy).map_err(anyhow::Error::msg)?;
+            nacre_s3::require_level(store.pool()).await?;
+            let pair = KeyPair { access_key: id.into(), ..KeyPair::generate()? };
+            let sealed = Seal::open(store.pool()).await?.seal(&pair)?;
+            store.create_limited_key(user, id, sealed, policy).await?;
+            Ok(pair.secret_key)
+        })
+    }
+
+    fn require_controls<'a>(&self, store: &'a Store) -> Pending<'a, ()> {
+        Box::pin(async move { Ok(nacre_s3::require_level(store.pool()).await?) })
+    }
+
+    fn check_bucket_name(&self, name: &str) -> Result<()> {
+        Ok(Archive::check_name(name)?)
+    }
+
+    fn configure_bucket<'a>(
+        &self,
+        bucket: &'a Bucket,
+        settings: BucketSettings,
+    ) -> Pending<'a, ()> {
+        Box::pin(async move {
+            if let Some(policy) = &settings.policy {
+                let (archive, policy) =
+                    (Archive::for_tenants(bucket.store().clone()), Some(&**policy));
+                let stored = archive.import_setting(
+                    bucket,
+                    &bucket.name,
+                    "policy",
+                    policy.filter(|it| !it.is_empty()),
+                );
+                stored.await.context("spec.additionalConfig.bucketPolicy")?;
+            }
+            let Some(rules) = &settings.notifications else { return Ok(()) };
+            let rules = rules.iter().map(|it| claims::Rule {
+                id: &it.id,
+                url: &it.url,
+                events: &it.events,
+                filters: &it.filters,
+            });
+            claims::set_notifications(bucket, &Vec::from_iter(rules)).await
+        })
+    }
+
+    fn remove_webhooks<'a>(&self, store: &'a Store, account: &'a str) -> Pending<'a, ()> {
+        Box::pin(claims::remove_webhooks(store, account))
+    }
+
+    fn translate_caps(&self, caps: BTreeMap<String, String>) -> Result<BTreeMap<String, String>> {
+        Ok(nacre_ceph::commands::translate_caps(caps)?)
+    }
+
+    fn ceph_key(&self, credentials: &Credentials) -> Result<String> {
+        Ok(nacre_ceph::config::key_of(credentials))
     }
 
     fn mirror_token(

@@ -20,7 +20,7 @@ use nacre_wire::messages::{CommandReply, MapRequest, MonHello};
 use nacre_wire::{Address, Message, Packet, Peer};
 use rustix::fs::Mode;
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -77,10 +77,10 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
     block_on(refuse_if_disowned(&survivor, own.clone()))??;
     // An earlier run may have ended between its write and its announcement.
     if survivor.is_just_forced() && (args.yes_i_really_mean_it || args.destroy_last_copy) {
-        announce(&opened.store()?, own.clone())?;
+        announce(&opened.store()?, own.clone(), &Moved::new())?;
     }
     ensure!(!removed.is_empty(), "{} is the only monitor already: start it", own.entity);
-    let silent_ids = ask_osds(&mut survivor, &own)?;
+    let silent_ids = ask_osds(&mut survivor, &own, &Moved::new())?;
     let silent: Vec<String> = silent_ids.iter().map(OsdId::to_string).collect();
     let (epoch, is_behind) = (survivor.osdmap().epoch().0, survivor.is_behind());
     let plan = plan(&own.entity, &removed, is_behind, &silent);
@@ -110,7 +110,7 @@ pub fn run(context: &Context, args: &ForceQuorumArgs) -> anyhow::Result<()> {
     copy_folder(&folder, &copy).with_context(|| format!("cannot write {}", copy.display()))?;
     let writes = survivor.into_writes(&silent_ids, wall_ms)?.into_iter();
     opened.store()?.write(writes.map(|write| (write.key, write.value)), true)?;
-    announce(&opened.store()?, own.clone())?;
+    announce(&opened.store()?, own.clone(), &Moved::new())?;
     let json = json!({
         "removed": removed, "osdmap_epoch": epoch, "was_behind": is_behind, "silent_osds": silent,
         "copy": copy,
@@ -191,10 +191,22 @@ async fn refuse_if_disowned(survivor: &Survivor, own: Credentials) -> anyhow::Re
     )
 }
 
+/// The addresses of OSDs that no longer listen where the osdmap says.
+pub type Moved = BTreeMap<OsdId, String>;
+
+fn addresses(survivor: &Survivor, moved: &Moved) -> Vec<(OsdId, String)> {
+    let booted = survivor.osdmap().osds().filter(|(_, info)| !info.address.is_empty());
+    booted.map(|(id, info)| (id, moved.get(&id).unwrap_or(&info.address).clone())).collect()
+}
+
 /// Takes the newest osdmap from the OSDs, and returns those that do not answer.
-pub fn ask_osds(survivor: &mut Survivor, own: &Credentials) -> anyhow::Result<Vec<OsdId>> {
+pub fn ask_osds(
+    survivor: &mut Survivor,
+    own: &Credentials,
+    moved: &Moved,
+) -> anyhow::Result<Vec<OsdId>> {
     let credentials = as_client(own, survivor)?;
-    let answered = block_on(catch_up(survivor, credentials))??;
+    let answered = block_on(catch_up(survivor, credentials, moved))??;
     let booted =
         survivor.osdmap().osds().filter(|(id, info)| info.booted && !answered.contains(id));
     let silent: Vec<OsdId> = booted.map(|(id, _)| id).collect();
@@ -208,14 +220,14 @@ pub fn ask_osds(survivor: &mut Survivor, own: &Credentials) -> anyhow::Result<Ve
 
 /// Tells the OSDs that the stopped monitor of `store` is the only one now, so that they never dial the
 /// removed ones again.
-pub fn announce(store: &MonStore, own: Credentials) -> anyhow::Result<()> {
+pub fn announce(store: &MonStore, own: Credentials, moved: &Moved) -> anyhow::Result<()> {
     let survivor = Survivor::open(store.scan_all()?)?;
     block_on(async {
         let messenger = Messenger::bind(MessengerConfig::new(own, None))?;
         let mut waiting = BTreeSet::new();
-        for (id, info) in survivor.osdmap().osds().filter(|(_, info)| !info.address.is_empty()) {
+        for (id, address) in addresses(&survivor, moved) {
             let packet = Packet::new(Epoch::ZERO, survivor.announcement());
-            messenger.send(Address::Osd { id, address: info.address.clone() }, packet);
+            messenger.send(Address::Osd { id, address }, packet);
             waiting.insert(id);
         }
         let deadline = Instant::now() + OSD_TIMEOUT;
@@ -286,14 +298,15 @@ fn as_client(own: &Credentials, survivor: &Survivor) -> anyhow::Result<Credentia
 async fn catch_up(
     survivor: &mut Survivor,
     credentials: Credentials,
+    moved: &Moved,
 ) -> anyhow::Result<BTreeSet<OsdId>> {
     let messenger = Messenger::bind(MessengerConfig::new(credentials, None))?;
     let mut answered = BTreeSet::new();
     loop {
         let (epoch, mut waiting) = (survivor.osdmap().epoch(), BTreeSet::new());
-        for (id, info) in survivor.osdmap().osds().filter(|(_, info)| !info.address.is_empty()) {
+        for (id, address) in addresses(survivor, moved) {
             let request = Packet::new(epoch, MapRequest { after: epoch.0, full: false });
-            messenger.send(Address::Osd { id, address: info.address.clone() }, request);
+            messenger.send(Address::Osd { id, address }, request);
             waiting.insert(id);
         }
         let deadline = Instant::now() + OSD_TIMEOUT;

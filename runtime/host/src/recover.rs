@@ -138,7 +138,7 @@ fn choose(monmap: &MonMap, args: &RecoverArgs) -> anyhow::Result<(String, Socket
     })
 }
 
-fn credentials(survivor: &Survivor, own: MonAddress) -> anyhow::Result<Credentials> {
+pub fn credentials(survivor: &Survivor, own: MonAddress) -> anyhow::Result<Credentials> {
     let ((certificate, key, number), identity) = (survivor.authority(), Identity::generate()?);
     let (ca, entity) = (ClusterCa::from_pem(certificate, key)?, EntityName::Mon(own.name.clone()));
     let request = identity.signing_request(&entity)?;
@@ -153,7 +153,7 @@ fn credentials(survivor: &Survivor, own: MonAddress) -> anyhow::Result<Credentia
 }
 
 /// A monitor that still runs has a better state than any copy.
-async fn refuse_if_one_runs(monmap: &MonMap, credentials: Credentials) -> anyhow::Result<()> {
+pub async fn refuse_if_one_runs(monmap: &MonMap, credentials: Credentials) -> anyhow::Result<()> {
     let messenger = Messenger::bind(MessengerConfig::new(credentials, None))?;
     for (name, mon) in &monmap.mons {
         let to = Address::Mon { name: name.clone(), address: mon.address.clone() };
@@ -262,7 +262,7 @@ pub fn run(context: &Context, args: &RecoverArgs) -> anyhow::Result<()> {
     let own =
         credentials(&survivor, MonAddress { name: name.clone(), address: address.to_string() })?;
     block_on(refuse_if_one_runs(&monmap, own.clone()))??;
-    let silent_ids = force_quorum::ask_osds(&mut survivor, &own)?;
+    let silent_ids = force_quorum::ask_osds(&mut survivor, &own, &Default::default())?;
     let silent: Vec<String> = silent_ids.iter().map(OsdId::to_string).collect();
     let (epoch, mapped_ms) = (survivor.osdmap().epoch().0, survivor.osdmap().modified_ms());
     let plan = format!(
@@ -310,7 +310,7 @@ pub fn run(context: &Context, args: &RecoverArgs) -> anyhow::Result<()> {
     }
     fs::rename(&new, &dir)?;
     fs::File::open(&args.dir)?.sync_all()?;
-    force_quorum::announce(&MonStore::open(&dir.join("store"))?, own)?;
+    force_quorum::announce(&MonStore::open(&dir.join("store"))?, own, &Default::default())?;
     services::start_until(&folder, &[DaemonName::Mon(name.clone())], Until::Listening)?;
     let json = json!({"mon": name, "dir": dir, "osdmap_epoch": epoch, "copied_ms": copied_ms, "silent_osds": silent});
     output::print(context.format, &json, |_| {

@@ -7,7 +7,9 @@ use super::environment::Address;
 use super::{data_dir, disks};
 use anyhow::{Context as _, ensure};
 use clap::Args;
+use nacre_operator::render::STORAGE_VARIABLE;
 use nacre_operator::report::{Disk, DiskState, NodeReport};
+use nacre_operator::resources::StorageSpec;
 use nacre_runtime::disk::BlockDevice;
 use nacre_runtime::driver::block_on;
 use std::collections::BTreeMap;
@@ -36,13 +38,18 @@ pub struct AgentArgs {
     /// Erase this node's OSDs and monitors of the cluster with this id, once they have stopped.
     #[arg(long, value_name = "FSID")]
     destroy: Option<uuid::Uuid>,
+    /// The cluster's `spec.storage` as JSON, for the partitions and logical volumes that it names.
+    #[arg(long, value_name = "JSON", env = STORAGE_VARIABLE)]
+    storage: Option<String>,
     #[command(flatten)]
     address: Address,
 }
 
 impl AgentArgs {
     pub fn run(self) -> anyhow::Result<()> {
-        let (address, mut probes) = (self.address.socket(), Probes::default());
+        let storage: StorageSpec = serde_json::from_str(self.storage.as_deref().unwrap_or("{}"))?;
+        let named = storage.named_disks(&self.node).map(Into::into).collect();
+        let (address, mut probes) = (self.address.socket(), Probes(BTreeMap::new(), named));
         let (sender, latest) = watch::channel(self.scan(&mut probes));
         let scan = move || {
             loop {
@@ -96,23 +103,26 @@ impl AgentArgs {
     }
 }
 
-/// The latest probe of each disk.
-#[derive(Default)]
-struct Probes(BTreeMap<BlockDevice, Probe>);
+/// The latest probe of each disk, and the names that the spec gives for this node.
+struct Probes(BTreeMap<BlockDevice, Probe>, Vec<String>);
 
 impl Probes {
     fn scan(&mut self) -> Vec<Disk> {
-        let all = disks::all();
+        let all = disks::all(&self.1);
+        let named = Vec::from_iter(self.1.iter().filter_map(|name| disks::at(name)));
+        let is_listed = |device: &BlockDevice| !disks::is_part(device) || named.contains(device);
         self.0.retain(|device, probe| all.contains_key(device) && probe.is_current(device));
         for device in all.keys() {
-            self.0.entry(device.clone()).or_insert_with(|| Probe::start(device));
+            self.0.entry(device.clone()).or_insert_with(|| Probe::start(device, is_listed(device)));
         }
         let disks = all.into_iter().zip(self.0.values_mut()).map(|((device, links), probe)| {
             let path = device.path().display().to_string();
             let id = links.first().unwrap_or(&path).clone();
-            Disk { id, path, links, size_bytes: device.size_bytes(), state: probe.wait() }
+            let disk =
+                Disk { id, path, links, size_bytes: device.size_bytes(), state: probe.wait() };
+            (is_listed(&device) || matches!(disk.state, DiskState::Osd { .. })).then_some(disk)
         });
-        disks.collect()
+        disks.flatten().collect()
     }
 
     fn check_all_respond(&self) -> anyhow::Result<()> {
@@ -136,10 +146,13 @@ struct Probe {
 }
 
 impl Probe {
-    fn start(device: &BlockDevice) -> Probe {
+    fn start(device: &BlockDevice, is_listed: bool) -> Probe {
         let (fingerprint, device, (sender, result)) =
             (fingerprint(device), device.clone(), channel());
-        std::thread::spawn(move || sender.send(disks::probe(&device)));
+        std::thread::spawn(move || match is_listed || disks::has_osd(&device) {
+            true => sender.send(disks::probe(&device, false)),
+            false => sender.send(DiskState::Unusable("the spec does not name it".into())),
+        });
         Probe { started: Instant::now(), fingerprint, result, state: None }
     }
 

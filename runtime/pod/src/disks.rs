@@ -10,7 +10,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const BY_ID: &str = "/dev/disk/by-id";
 const BY_PATH: &str = "/dev/disk/by-path";
@@ -18,8 +18,9 @@ const BY_PATH: &str = "/dev/disk/by-path";
 /// The disks, each with its links, the most stable one first. Opens no device.
 ///
 /// Mapped images are left out: a new volume is blank too. A loop device counts only with a link in
-/// `/dev/disk/by-id`, which udev does not create.
-pub fn all() -> BTreeMap<BlockDevice, Vec<String>> {
+/// `/dev/disk/by-id`, which udev does not create. Partitions, logical volumes and multipath devices
+/// are included, and each of `named` is a link of the device that it leads to.
+pub fn all(named: &[String]) -> BTreeMap<BlockDevice, Vec<String>> {
     let mut disks: BTreeMap<_, Vec<String>> =
         BlockDevice::all().into_iter().map(|device| (device, Vec::new())).collect();
     for entry in [BY_ID, BY_PATH].into_iter().flat_map(std::fs::read_dir).flatten().flatten() {
@@ -29,12 +30,22 @@ pub fn all() -> BTreeMap<BlockDevice, Vec<String>> {
             links.extend(path.to_str().filter(|link| !link.contains("/lvm-pv-")).map(String::from));
         }
     }
+    for name in named {
+        if let Some(links) = at(name).and_then(|device| disks.get_mut(&device))
+            && name.starts_with('/')
+            && !links.contains(name)
+        {
+            links.push(name.clone());
+        }
+    }
     disks.retain(|device, links| {
         let is_worldwide = |link: &str| link.contains("/wwn-") || link.contains("/nvme-eui.");
-        links.sort_by_key(|link| (!is_worldwide(link), link.clone()));
+        links.sort_by_key(|link| {
+            (!is_worldwide(link), !link.starts_with("/dev/disk/"), link.clone())
+        });
         let is_linked_loop = links.iter().any(|link| link.starts_with(BY_ID))
             && device.attribute("loop/offset").is_some();
-        (device.is_disk() || is_linked_loop)
+        (device.is_disk() || is_linked_loop || is_part(device))
             && device.path().exists()
             && device.size_bytes() > 0
             && !device.may_be_image()
@@ -43,12 +54,49 @@ pub fn all() -> BTreeMap<BlockDevice, Vec<String>> {
     disks
 }
 
-/// Reads what a disk holds. It blocks if the disk does not respond.
-pub fn probe(device: &BlockDevice) -> DiskState {
-    try_probe(device).unwrap_or_else(|error| DiskState::Unusable(nacre_console::sentence(&error)))
+/// The device of a kernel name or a path.
+pub fn at(name: &str) -> Option<BlockDevice> {
+    BlockDevice::at(&Path::new("/dev").join(name))
 }
 
-fn try_probe(device: &BlockDevice) -> anyhow::Result<DiskState> {
+/// Whether it is made of disks. Such a device is used only if the spec names it.
+pub fn is_part(device: &BlockDevice) -> bool {
+    let kinds = ["LVM-", "mpath-", "part"];
+    device.attribute("partition").is_some()
+        || device
+            .attribute("dm/uuid")
+            .is_some_and(|id| kinds.iter().any(|kind| id.starts_with(kind)))
+}
+
+/// Reads only the labels, so that no other user of the device notices.
+pub fn has_osd(device: &BlockDevice) -> bool {
+    EncryptedLabel::of(&device.path()).is_some()
+        || Label::of(&device.path()).is_ok_and(|it| it.is_some())
+}
+
+/// The path of the device whose major and minor number are in `file`.
+pub fn of_claim(file: &Path) -> anyhow::Result<PathBuf> {
+    let number =
+        std::fs::read_to_string(file).context("the pod has not found its claim's device")?;
+    let mut all = BlockDevice::all().into_iter();
+    let device = all.find(|device| device.attribute("dev").as_deref() == Some(number.trim()));
+    let device =
+        device.with_context(|| format!("this node has no block device {}", number.trim()))?;
+    ensure!(
+        !device.may_be_image(),
+        "the claim is a volume of Nacre itself: use another StorageClass"
+    );
+    Ok(device.path())
+}
+
+/// Reads what a disk holds. It blocks if the disk does not respond. `is_own_volume` says that it is
+/// the claim of this pod.
+pub fn probe(device: &BlockDevice, is_own_volume: bool) -> DiskState {
+    try_probe(device, is_own_volume)
+        .unwrap_or_else(|error| DiskState::Unusable(nacre_console::sentence(&error)))
+}
+
+fn try_probe(device: &BlockDevice, is_own_volume: bool) -> anyhow::Result<DiskState> {
     let (path, holders) = (device.path(), device.holders());
     if holders.iter().all(|holder| holder.contains("(nacre-osd."))
         && let Some(EncryptedLabel { fsid, osd, disk, ready, .. }) = EncryptedLabel::of(&path)
@@ -71,7 +119,7 @@ fn try_probe(device: &BlockDevice) -> anyhow::Result<DiskState> {
     if claim.is_err_and(|error| error.raw_os_error() == Some(libc::EBUSY)) {
         return Ok(DiskState::InUse("it is mounted, or in use by another program".into()));
     }
-    if is_raw_volume(device) {
+    if !is_own_volume && is_raw_volume(device) {
         return Ok(DiskState::InUse("it is a raw block volume of a pod".into()));
     }
     ensure!(!device.is_read_only(), "it is read-only");

@@ -15,6 +15,7 @@ mod environment;
 mod mon;
 mod osd;
 mod process;
+mod recovery;
 
 use clap::Subcommand;
 use nacre_console::Context;

@@ -5,18 +5,20 @@
 //! mounted Secret is updated late, a pod also never uses the seed after it has started a monitor.
 
 use super::environment::{Address, Volumes};
-use super::{data_dir, process};
+use super::{data_dir, process, recovery};
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use nacre_admin::mon::Dump;
 use nacre_console::Context;
 use nacre_daemon::Settings;
+use nacre_host::force_quorum::announce;
 use nacre_host::machine::lock_folder;
 use nacre_host::mon::{first_state, make_mon_dir};
 use nacre_maps::{MonInfo, MonMap};
 use nacre_mon::{Mon, Write};
-use nacre_operator::render::{MonSeed, SEED_KEY};
+use nacre_operator::render::{KEYRING_KEY, MonSeed, RECOVERY_ORDER_KEY, Recovery, SEED_KEY};
 use nacre_process::background::{DaemonName, Folder};
+use nacre_runtime::kv::MonStore;
 use nacre_runtime::reserve::release_if_full;
 use nacre_runtime::tls::{ClusterCa, Credentials};
 use nacre_types::{EntityName, Epoch};
@@ -58,23 +60,44 @@ impl MonArgs {
             );
         }
         let dir = folder.dir(&DaemonName::Mon(name.clone()));
+        let order = self.recovery_order()?;
         if !dir.try_exists()? {
-            let writes = self.first_writes(context, name, &credentials)?;
+            let (own, writes) = match &order {
+                Some((order, _)) => {
+                    recovery::rebuild(&self.volumes, order, name, &credentials.fsid)?
+                }
+                None => (credentials.clone(), self.first_writes(context, name, &credentials)?),
+            };
             let (folder, _lock) = lock_folder(&self.data_dir)?;
             let partial = data_dir::clear_partial(&folder, &credentials.fsid)?;
-            make_mon_dir(&partial, &credentials, self.address.socket(), writes)?;
+            make_mon_dir(&partial, &own, self.address.socket(), writes)?;
             std::fs::rename(partial, &dir)?;
         }
         File::open(&self.data_dir)?.sync_all()?;
         File::create(self.volumes.run_dir.join(STARTED_FILE))?;
         let lock = File::open(&dir)?;
         lock.try_lock().with_context(|| format!("another pod is running mon.{name}"))?;
+        if let Some((order, done)) = order {
+            let own = Credentials::load(&dir.join(KEYRING_KEY))?;
+            announce(&MonStore::open(&dir.join("store"))?, own, &recovery::moved(&order))?;
+            File::create(done)?;
+        }
         release_if_full(&dir);
         let own = credentials.monitors.iter().find(|mon| mon.name == *name);
         let (listen, advertise) = (self.address.socket(), own.map(|own| own.address.clone()));
         Settings { listen, advertise, ..Settings::load(&dir)? }.save(&dir)?;
         self.volumes.install_credentials(&dir)?;
         Ok((dir, lock))
+    }
+
+    /// An order that this pod has not carried out, and the file that marks it as done.
+    fn recovery_order(&self) -> anyhow::Result<Option<(Recovery, PathBuf)>> {
+        let Ok(json) = std::fs::read(self.volumes.secret_dir.join(RECOVERY_ORDER_KEY)) else {
+            return Ok(None);
+        };
+        let order: Recovery = serde_json::from_slice(&json)?;
+        let done = self.volumes.run_dir.join(format!("recovered-{}", order.id));
+        Ok((!done.try_exists()?).then_some((order, done)))
     }
 
     fn first_writes(

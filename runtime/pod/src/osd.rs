@@ -16,6 +16,7 @@ use nacre_host::disks::relocate;
 use nacre_host::machine::{Disk, check_whole_disk_support};
 use nacre_host::osd_local::{check_host_name_in, journal_bytes};
 use nacre_keys::disk::{Encrypted, plaintext_of};
+use nacre_operator::render::{CLAIM_DEVICE_FILE, RECOVERY_KEY};
 use nacre_operator::report::DiskState;
 use nacre_runtime::disk::{BlockDevice, Label, default_index_bytes};
 use nacre_runtime::driver::{
@@ -37,6 +38,9 @@ pub struct OsdArgs {
     /// Blank disk to format if no disk holds the OSD yet.
     #[arg(long, value_name = "DEVICE")]
     disk: PathBuf,
+    /// Use the device of the pod's volume claim instead.
+    #[arg(long)]
+    claim: bool,
     /// Encrypt that disk.
     #[arg(long)]
     encrypt: bool,
@@ -53,9 +57,13 @@ pub struct OsdArgs {
 }
 
 impl OsdArgs {
-    pub fn run(self, context: &Context) -> anyhow::Result<()> {
+    pub fn run(mut self, context: &Context) -> anyhow::Result<()> {
+        if self.claim {
+            self.disk = disks::of_claim(&self.volumes.run_dir.join(CLAIM_DEVICE_FILE))?;
+        }
         let run_dir = &self.volumes.run_dir;
         let dir = run_dir.join("osd");
+        super::recovery::offer_copy(&self.volumes, &dir, self.address.socket())?;
         // The pod may be deleted while it waits. A disk that another pod uses cannot be locked.
         let prepare = || self.prepare(context, &dir).inspect_err(|_| drop(self.lock_disk(&dir)));
         let lock = process::retry(prepare);
@@ -122,8 +130,12 @@ impl OsdArgs {
         let files = preview.as_ref().map_or(dir.into(), |preview| preview.path());
         let entry = admission::check_member(credentials, &self.uuid, &files)?;
         let Some(disk) = disk else { return Ok(()) };
+        // The monitors cannot be asked while they wait for this OSD's copy of their state.
+        let is_needed = self.claim && self.volumes.secret_dir.join(RECOVERY_KEY).exists();
         ensure!(
-            disk.check_owner().is_ok() || entry.as_ref().is_some_and(|entry| entry.up == 0),
+            disk.check_owner().is_ok()
+                || is_needed
+                || entry.as_ref().is_some_and(|entry| entry.up == 0),
             "the disk belongs to another node, and the monitors do not show its OSD as down"
         );
         if let Some((entry, preview)) = entry.zip(preview) {
@@ -134,7 +146,8 @@ impl OsdArgs {
 
     /// A quorum can be forced only while the OSDs run, so they accept the recovery key until then.
     fn unlock(&self, disk: &Encrypted, own: &Credentials) -> anyhow::Result<PathBuf> {
-        let file = self.data_dir.join(nacre_keys::seal::KEY_FILE);
+        let given = Some(self.volumes.secret_dir.join(RECOVERY_KEY)).filter(|file| file.exists());
+        let file = given.unwrap_or(self.data_dir.join(nacre_keys::seal::KEY_FILE));
         match disk.unlock(own) {
             Err(error) if nacre_keys::unlock::awaits_monitors(&error) && file.exists() => {
                 disk.recover(&nacre_host::encryption::read_keys(&file)?)
@@ -161,10 +174,13 @@ impl OsdArgs {
             nacre_keys::check_support()?;
         }
         let name = self.disk.display();
-        let device = BlockDevice::at(&self.disk).filter(|device| disks::all().contains_key(device));
+        let named = [self.disk.to_string_lossy().into()];
+        let device = BlockDevice::at(&self.disk).filter(|device| {
+            !device.may_be_image() && (self.claim || disks::all(&named).contains_key(device))
+        });
         let device = device.with_context(|| format!("this node has no disk {name}"))?;
         // This only explains a refusal. Formatting checks again, with the disk open exclusively.
-        match disks::probe(&device) {
+        match disks::probe(&device, self.claim) {
             DiskState::Osd { ready: false, id, uuid, .. }
                 if uuid != self.uuid && osds.iter().any(|osd| osd.uuid == uuid) =>
             {

@@ -22,6 +22,10 @@ pub fn search_free(
 ) -> Vec<PathBuf> {
     let free = BlockDevice::all().into_iter().filter(|device| device.holders().is_empty());
     let named = named.and_then(BlockDevice::at);
+    // The kubelet holds each raw block volume by a loop device, which shows the same contents.
+    let free = free.filter(|device| {
+        !device.attribute("loop/backing_file").is_some_and(|path| path.contains("/volumeDevices/"))
+    });
     let free = free.filter(|device| Some(device) == named.as_ref() || !device.may_be_image());
     search(free.map(|device| device.path()), matches)
 }

@@ -56,6 +56,12 @@ pub async fn issue(cluster: &Cluster, command: &str, mut arguments: Arguments) -
     Ok(Reply { json, text, ..Reply::default() })
 }
 
+/// Nacre's form of caps that are written in Ceph's syntax.
+pub fn translate_caps(given: BTreeMap<String, String>) -> Result<BTreeMap<String, String>> {
+    let words = given.into_iter().flat_map(<[String; 2]>::from).collect();
+    Ok(caps(&mut [("caps".into(), words)].into_iter().collect())?.unwrap_or_default())
+}
+
 /// Takes the list `SERVICE CAP ...` out of the arguments, and translates it.
 pub fn caps(arguments: &mut Arguments) -> Result<Option<BTreeMap<String, String>>> {
     let malformed = || Error::invalid("give caps in pairs, such as: mon 'profile rbd'");

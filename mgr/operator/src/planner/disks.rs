@@ -45,7 +45,8 @@ impl Planner<'_> {
     }
 
     pub(super) fn is_creating_osds(&self) -> bool {
-        self.plan.actions.iter().any(|action| matches!(action, Action::CreateOsd { .. }))
+        self.layout.is_creating_osds
+            || self.plan.actions.iter().any(|action| matches!(action, Action::CreateOsd { .. }))
     }
 
     /// Returns the disk's OSD, or why it has none.
@@ -130,7 +131,7 @@ impl Planner<'_> {
         }
         if let Some(other) = self.user_elsewhere(node, disk) {
             return Err(format!("{other} has a disk with the same WWN, and uses it"));
-        } else if !seen.nodes[node].is_allowed {
+        } else if !seen.nodes[node].is_allowed || self.layout.no_osds.contains(node) {
             return Err("spec.placement excludes its node".into());
         } else if !self.can_run_pods(node) {
             return Err("its node is cordoned or not ready".into());

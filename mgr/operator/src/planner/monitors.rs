@@ -1,6 +1,6 @@
 //! Places the monitors, and replaces those that stay out of the quorum.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Action, Monitor, Planner, Storage, Workload, list};
@@ -24,7 +24,7 @@ impl<'a> Planner<'a> {
         if !self.failures.is_empty() || self.desired.is_deleting {
             return;
         }
-        let nodes = self.place(Vec::new());
+        let nodes = self.place(Vec::new(), self.spec.mon.count as usize);
         if nodes.len() < self.spec.mon.count as usize {
             return self.wait_for_nodes();
         }
@@ -84,13 +84,32 @@ impl<'a> Planner<'a> {
                 return Some(Action::AddMon { name: name.clone(), node: node.clone() });
             }
         }
+        let joined = kept.values().filter(|monitor| monitor.has_joined);
+        let joined: Vec<_> = joined.map(|monitor| monitor.node.as_str()).collect();
+        let is_crowded = self.has_crowded_zone(&joined);
         if kept.len() > count {
-            let absent = monitors.keys().rfind(|name| !self.is_in_quorum(name));
-            let last = monitors.keys().next_back().filter(|_| self.are_monitors_healthy(storage));
+            // A monitor that is to relieve a zone may join, or else it fails by its timeout.
+            let may_leave = |monitor: &Monitor| monitor.has_joined || !is_crowded;
+            let absent = monitors
+                .keys()
+                .rfind(|name| !self.is_in_quorum(name) && may_leave(&monitors[*name]));
+            let load = |name: &&String| self.layout.zone_load(&monitors[*name].node, &joined);
+            let last = monitors
+                .keys()
+                .max_by_key(load)
+                .filter(|_| self.are_monitors_healthy(storage) && monitors.values().all(may_leave));
             // After a restart of the operator, a replacement that is still joining looks surplus.
             return absent.or(last).filter(|_| voters >= count).cloned().map(Action::RemoveMon);
         }
-        let nodes = self.place(kept.values().map(|monitor| monitor.node.as_str()).collect());
+        if is_crowded
+            && joined.len() == count
+            && self.are_monitors_healthy(storage)
+            && let Some(node) = self.place(joined.clone(), count + 1).pop()
+            && 2 * (self.layout.zone_load(node, &joined) + 1) < count
+        {
+            return Some(Action::AddMon { name: self.unused_name(storage), node: node.into() });
+        }
+        let nodes = self.place(kept.values().map(|monitor| monitor.node.as_str()).collect(), count);
         // A sole voter promotes new monitors only in pairs.
         if let Some(node) = nodes.first().filter(|_| kept.len() + nodes.len() >= 3) {
             return Some(Action::AddMon { name: self.unused_name(storage), node: (*node).into() });
@@ -99,6 +118,14 @@ impl<'a> Planner<'a> {
             self.wait_for_nodes();
         }
         None
+    }
+
+    /// Whether the loss of one of three or more zones would end the quorum of monitors on `nodes`.
+    fn has_crowded_zone(&self, nodes: &[&str]) -> bool {
+        let (layout, count) = (self.layout, self.spec.mon.count as usize);
+        BTreeSet::from_iter(layout.zones.values()).len() >= 3
+            && count >= 3
+            && nodes.iter().any(|node| 2 * layout.zone_load(node, nodes) > count)
     }
 
     pub(super) fn are_monitors_healthy(&self, storage: &Storage) -> bool {
@@ -129,11 +156,11 @@ impl<'a> Planner<'a> {
         !self.is_in_quorum(name) && monitor.out_for >= timeout && !may_be_template
     }
 
-    /// Nodes for as many of the missing monitors as possible, beside those on `taken`.
-    fn place(&self, mut taken: Vec<&'a str>) -> Vec<&'a str> {
+    /// Nodes for as many of `count` monitors as possible, beside those on `taken`.
+    fn place(&self, mut taken: Vec<&'a str>, count: usize) -> Vec<&'a str> {
         let (seen, existing) = (self.seen, taken.len());
         let may_share = self.spec.mon.allow_multiple_per_node && !self.spec.network.host_network;
-        while taken.len() < self.spec.mon.count as usize {
+        while taken.len() < count {
             let candidates = seen.nodes.iter().filter_map(|(name, node)| {
                 let report = node.report.as_ref().filter(|report| report.error.is_none())?;
                 let is_ours = report.data_dir.fsid.is_none() || report.data_dir.fsid == seen.fsid;
@@ -141,9 +168,16 @@ impl<'a> Planner<'a> {
                 // Also a failed monitor, which may come back.
                 let has_one = seen.fsid.is_some()
                     && seen.monitors.values().any(|monitor| monitor.node == *name);
-                let has_room = may_share || load == 0 && !has_one;
+                let has_room = (may_share || load == 0 && !has_one)
+                    && self.layout.admits_monitor(name, &taken);
+                // Beside nodes with zones, one without any comes last.
+                let zone_load = match self.layout.zone_of(name) {
+                    Some(_) => self.layout.zone_load(name, &taken),
+                    None => usize::MAX,
+                };
                 (node.is_allowed && self.can_run_pods(name) && is_ours && has_room).then_some((
                     load,
+                    zone_load,
                     has_one,
                     name.as_str(),
                 ))

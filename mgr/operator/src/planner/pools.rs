@@ -19,10 +19,18 @@ pub fn store_pool(store: &str) -> String {
 impl Planner<'_> {
     pub(super) fn plan_pool(&mut self, storage: &Storage, name: &str, spec: &PoolSpec) -> Outcome {
         let wanted = Pool { size: spec.replicated.size, failure_domain: spec.failure_domain };
-        let existing = storage.pools.get(name);
+        let (existing, own_rule) = (storage.pools.get(name), self.layout.pools.get(name));
         if self.claims(name) > 1 {
             return Err(failure(format!(
                 "something else also uses the pool name {name}: use another name"
+            )));
+        } else if let Some(Err(reason)) = own_rule {
+            return Err(failure(reason.clone()));
+        } else if let Some(size) =
+            self.layout.stretched_size.filter(|it| ![0, wanted.size].contains(it))
+        {
+            return Err(failure(format!(
+                "the pool {name} is stretched over two zones: set its size to {size}"
             )));
         } else if existing == Some(&wanted) {
             return Ok(());
@@ -32,12 +40,24 @@ impl Planner<'_> {
             )));
         } else if self.are_osds_starting() {
             return Err(waiting("waiting for the OSDs to start"));
+        } else if let Some(wait) =
+            self.layout.pools_wait_for.as_ref().filter(|_| own_rule.is_some())
+        {
+            return Err(waiting(format!("waiting {wait}")));
         }
-        let (needed, found) = (wanted.size, self.domains(wanted.failure_domain));
+        let (needed, (domain, found)) = (
+            wanted.size,
+            match (own_rule, wanted.failure_domain) {
+                (Some(Ok((domain, found))), _) => (domain.as_str(), *found),
+                (_, domain @ FailureDomain::Host) => ("host", self.domains(domain)),
+                (_, domain @ FailureDomain::Osd) => ("osd", self.domains(domain)),
+            },
+        );
         if found < needed && existing.is_none_or(|pool| pool.size < needed) {
-            let domains = match wanted.failure_domain {
-                FailureDomain::Host => "nodes with OSDs",
-                FailureDomain::Osd => "OSDs",
+            let domains = match domain {
+                "host" => "nodes with OSDs".into(),
+                "osd" => "OSDs".into(),
+                wider => format!("{wider}s with OSDs, by the nodes' labels"),
             };
             return Err(failure(format!(
                 "the pool {name} needs {needed} {domains}, but there are {found}: add more, or \
@@ -51,7 +71,7 @@ impl Planner<'_> {
     /// The CSI driver's own pool grows with the cluster.
     pub(super) fn plan_nodes_pool(&mut self, storage: &Storage) {
         let pool = Pool {
-            size: self.domains(FailureDomain::Host).min(3),
+            size: self.layout.stretched_size.unwrap_or(self.domains(FailureDomain::Host).min(3)),
             failure_domain: FailureDomain::Host,
         };
         let size = storage.pools.get(NODES_POOL).map_or(0, |pool| pool.size);

@@ -165,6 +165,9 @@ impl Planner<'_> {
             kind == Kind::ObjectStore && user.spec.as_ref().is_ok_and(|spec| spec.store == name)
         });
         match list(users.map(|(name, _)| name)).as_str() {
+            "" if kind == Kind::ObjectStore && !volumes.is_empty() => {
+                Some(format!("waiting until these are deleted: {}", list(volumes)))
+            }
             "" => (!volumes.is_empty()).then(|| wait_for_volumes(volumes)),
             users => Some(format!("waiting until these users are deleted: {users}")),
         }

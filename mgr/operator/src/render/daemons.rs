@@ -17,6 +17,15 @@ const MDS_PORTS: (u16, u64) = (6500, 200);
 /// Where `dataDirHostPath` is mounted.
 const DATA_DIR: &str = "/var/lib/nacre";
 
+/// The agent's environment variable with `spec.storage` as JSON, if that names disks. An agent of an
+/// earlier release disregards it.
+pub const STORAGE_VARIABLE: &str = "NACRE_STORAGE";
+
+/// Where the OSD with this port offers its copy of the monitors' state during a recovery.
+pub fn recovery_port(osd_port: u16) -> u16 {
+    osd_port.wrapping_add(20_000)
+}
+
 fn port((first, count): (u16, u64), number: u64) -> u16 {
     first + (number % count) as u16
 }
@@ -57,6 +66,10 @@ pub fn agent(context: &Context<'_>, image: &str, destroy: Option<&str>) -> Value
     pod.tolerate_fencing();
     pod.listen(AGENT_PORT, None);
     pod.resources(None, "5m", "16Mi");
+    let storage = &context.spec.storage;
+    if !storage.devices.is_empty() || storage.nodes.iter().any(|node| !node.devices.is_empty()) {
+        pod.env(STORAGE_VARIABLE, &json!(storage).to_string().replace('$', "$$"));
+    }
     if let Some(fsid) = destroy {
         pod.option("destroy", fsid);
     }

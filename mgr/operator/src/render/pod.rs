@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Context, NODE_ANNOTATION, node_label};
 use crate::resources::Resources;
+use crate::resources::layout::ZONE_LABEL;
 
 /// Where a pod's Secret is mounted.
 pub const SECRET_DIR: &str = "/etc/nacre/secret";
@@ -15,7 +16,7 @@ pub const RUN_DIR: &str = "/run/nacre";
 /// The user `nobody`.
 const USER: u32 = 65534;
 /// The taints of a node that the control plane considers lost.
-const LOST_NODE_TAINTS: [&str; 2] =
+pub(super) const LOST_NODE_TAINTS: [&str; 2] =
     ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 /// A pod that can run anywhere leaves a lost node after this time. Kubernetes's default is 300.
 const LOST_NODE_SECONDS: u32 = 20;
@@ -143,11 +144,14 @@ impl<'a> Pod<'a> {
         push(&mut self.spec["tolerations"], json!({"key": "nacre.io/lost", "operator": "Exists"}));
     }
 
-    /// Prefers a node that has no pod with these labels.
+    /// Prefers a node, and then a zone, that has no pod with these labels.
     pub fn spread(&mut self, labels: &Value) {
-        let term = json!({"labelSelector": {"matchLabels": labels}, "topologyKey": "kubernetes.io/hostname"});
+        let apart = |key: &str| {
+            let term = json!({"labelSelector": {"matchLabels": labels}, "topologyKey": key});
+            json!({"weight": 100, "podAffinityTerm": term})
+        };
         self.spec["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"] =
-            json!([{"weight": 100, "podAffinityTerm": term}]);
+            json!([apart("kubernetes.io/hostname"), apart(ZONE_LABEL)]);
     }
 
     /// A Deployment of one pod, which is told to stop before its successor starts.

@@ -31,3 +31,20 @@ pub enum MonSeed {
     /// A later monitor. It waits until `mon add` has put it into the monmap.
     Join,
 }
+
+/// The recovery key, and the one before it. An OSD's Secret has it only during a recovery.
+pub const RECOVERY_KEY: &str = "recovery.key";
+/// A [`Recovery`] as JSON.
+pub const RECOVERY_ORDER_KEY: &str = "recover.json";
+
+/// Permits a monitor that has no store to rebuild it from the OSDs' copies.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Recovery {
+    /// A pod carries out each order once.
+    pub id: String,
+    /// The present address of each OSD that has a pod.
+    pub osds: BTreeMap<u32, std::net::SocketAddr>,
+    /// Whether to remove the OSDs that do not respond, and lose what only they have.
+    pub destroys_last_copy: bool,
+}

@@ -6,7 +6,7 @@ use super::COMPONENT_LABEL;
 use crate::resources::Tuning;
 
 /// Changes a Deployment or DaemonSet as the cluster's spec says. Other objects stay as they are.
-pub fn tune(object: &mut Value, Tuning { resources, toleration_seconds }: &Tuning) {
+pub fn tune(object: &mut Value, Tuning { resources, toleration_seconds, .. }: &Tuning) {
     let component = object["metadata"]["labels"][COMPONENT_LABEL].clone();
     let Some(pod) = object.pointer_mut("/spec/template/spec") else { return };
     let (first, others) = match component.as_str().unwrap_or_default() {

@@ -132,7 +132,8 @@ pub struct NodeSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct DeviceSpec {
-    /// A kernel name such as `sdb`, or a path such as `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`.
+    /// A kernel name such as `sdb`, or a path such as `/dev/disk/by-id/wwn-0x5000c500a1b2c3d4`. It
+    /// can also be a partition, a logical volume or a multipath device.
     pub name: String,
 }
 
@@ -150,6 +151,13 @@ impl StorageSpec {
             .and_then(|own| own.selects(path, links))
             .or_else(|| self.selection().selects(path, links));
         self.selects_node(node) && selected == Some(true)
+    }
+
+    /// The names in `devices` that apply to `node`. Only these can be partitions or logical volumes.
+    pub fn named_disks(&self, node: &str) -> impl Iterator<Item = &str> {
+        let own = self.nodes.iter().find(|listed| listed.name == node).map(NodeSpec::selection);
+        let own = own.filter(|own| own.selects("", &[]).is_some());
+        own.unwrap_or(self.selection()).devices.iter().map(|device| device.name.as_str())
     }
 
     pub(super) fn selection(&self) -> Selection<'_> {

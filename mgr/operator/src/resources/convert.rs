@@ -2,9 +2,10 @@
 
 use serde_json::{Value, json};
 
+use super::companions::{Companion as _, Group};
 use super::crd::to_yaml;
 use super::parse::{normalize, parse_whole};
-use super::rook::NO_MIRROR_DAEMON;
+use super::rook::{NO_MIRROR_DAEMON, unneeded_pool};
 use super::{
     Api, ClusterSpec, FilesystemSpec, Invalid, Kind, ObjectStoreSpec, ObjectStoreUserSpec, Parsed,
     PoolSpec, RBD_MIRROR, check_rbd_mirror,
@@ -59,6 +60,13 @@ fn rewrite(object: &mut Value) -> Result<Vec<String>, Invalid> {
         (_, Some(RBD_MIRROR)) => {
             check_rbd_mirror(&object.take()["spec"])?;
             Ok(vec![format!("Dropped a {RBD_MIRROR}: {NO_MIRROR_DAEMON}")])
+        }
+        (_, Some("CephBlockPool")) if let Some(why) = unneeded_pool(&object["spec"]) => {
+            Ok(vec![format!("Dropped the pool {}: {why}", object.take()["metadata"]["name"])])
+        }
+        (_, Some(Group::KIND)) => {
+            Group::parse(&object.take()["spec"])?;
+            Ok(vec![format!("Dropped a {}: subvolumes have no groups", Group::KIND)])
         }
         (Some(version), _) if version == Api::Rook.api_version() => resource(object),
         (_, Some("StorageClass")) => class(object, "provisioner"),
@@ -126,11 +134,18 @@ fn class(object: &mut Value, driver_field: &str) -> Result<Vec<String>, Invalid>
         }
         let path = format!("parameters.{}", key.escape_debug());
         let reason = match key.as_str() {
+            "clusterID" if value.as_str().is_some_and(|id| id.contains('/')) => {
+                return Err(Invalid::at(&path, "remove it, and write pool as POOL/NAMESPACE"));
+            }
             "clusterID" => "the driver serves one cluster",
             "imageFormat" | "imageFeatures" | "mounter" => "Nacre has no such choice",
             "pool" | "dataPool" | "fsName" if snapshots => "a snapshot is stored with its volume",
             "dataPool" if shared => "a file system has one data pool",
-            "pool" | "dataPool" | "fsName" | "csi.storage.k8s.io/fstype" => {
+            "pool"
+            | "dataPool"
+            | "fsName"
+            | "topologyConstrainedPools"
+            | "csi.storage.k8s.io/fstype" => {
                 parameters.insert(key, value);
                 continue;
             }

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
 
+use super::companions;
 use super::copies::{BACKUP_SCHEDULE, BackupScheduleSpec, MirroringSpec, RBD_MIRROR};
 use super::erasure::{self, ErasureCoded};
 use super::validate::{
@@ -24,7 +25,7 @@ pub fn crds(api: Api) -> Vec<Value> {
     Kind::ALL.into_iter().map(define).collect()
 }
 
-/// [`crds`], and then the kind that only this group has.
+/// [`crds`], and then the kinds that only this group has.
 pub fn all_crds(api: Api) -> Vec<Value> {
     let (kind, column, spec) = match api {
         Api::Nacre => {
@@ -42,7 +43,59 @@ pub fn all_crds(api: Api) -> Vec<Value> {
             json!([immutable("repository", "self.?repository.orValue('')")]);
     }
     let schema = with_status(spec, &derived::<Status>(), None);
-    crds(api).into_iter().chain([crd(api, kind, column, schema)]).collect()
+    let companions = companions::all().into_iter().filter(|_| api == Api::Rook);
+    let companions =
+        companions.map(|(kind, spec, _)| crd(api, kind, None, companion_schema(&spec)));
+    crds(api).into_iter().chain([crd(api, kind, column, schema)]).chain(companions).collect()
+}
+
+fn companion_schema(spec: &Value) -> Value {
+    let mut spec = structural(spec, Part::Spec);
+    // A type without fields looks like a map, whose values the API server would prune.
+    spec.as_object_mut().map(|fields| fields.remove("additionalProperties"));
+    spec["x-kubernetes-preserve-unknown-fields"] = true.into();
+    let fixed = ["store", "blockPoolName", "name"]
+        .into_iter()
+        .filter(|it| !spec["properties"][it].is_null());
+    let rules = Vec::from_iter(fixed.map(|it| immutable(it, &format!("self.?{it}.orValue('')"))));
+    if !rules.is_empty() {
+        spec["x-kubernetes-validations"] = rules.into();
+    }
+    let mut schema = with_status(spec, &derived::<Status>(), None);
+    schema["x-kubernetes-validations"] =
+        json!([rule("size(self.metadata.name) <= 63", "use a name of at most 63 characters")]);
+    schema
+}
+
+/// The definitions of `ObjectBucketClaim` and `ObjectBucket`, as a stream of YAML documents.
+pub fn bucket_crds_yaml() -> Result<String, ConvertError> {
+    let any = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    let claim = structural(&derived::<companions::BucketClaim>(), Part::Spec);
+    let kinds = [
+        ("ObjectBucketClaim", "obc", "Namespaced", &claim),
+        ("ObjectBucket", "ob", "Cluster", &any),
+    ];
+    let documents = kinds.map(|(kind, short, scope, spec)| {
+        let schema = json!({"type": "object", "properties": {"spec": spec, "status": any}});
+        let mut crd =
+            crd(Api::Nacre, kind, Some(("Class", "string", ".spec.storageClassName")), schema);
+        let plural = kind.to_lowercase() + "s";
+        crd["metadata"]["name"] = format!("{plural}.objectbucket.io").into();
+        crd["spec"]["names"] = json!({"kind": kind, "plural": plural, "shortNames": [short]});
+        (crd["spec"]["group"], crd["spec"]["scope"]) = ("objectbucket.io".into(), scope.into());
+        to_yaml(&crd)
+    });
+    Ok(documents.into_iter().collect::<Result<Vec<_>, _>>()?.join("---\n"))
+}
+
+/// Adds the fields of the schema `more` to `schema`, also within the sections that both have.
+pub(super) fn add_fields(schema: &mut Value, more: &Value) {
+    for (name, field) in more["properties"].as_object().into_iter().flatten() {
+        match &mut schema["properties"][name] {
+            absent @ Value::Null => *absent = field.clone(),
+            section => add_fields(section, field),
+        }
+    }
 }
 
 /// [`all_crds`] as a stream of YAML documents.
@@ -122,12 +175,16 @@ fn object_schema(api: Api, kind: Kind) -> Value {
     if kind == Kind::Cluster {
         super::encryption::describe(&mut spec);
         super::tuning::describe(&mut spec, &derived::<super::MoreResources>());
+        add_fields(&mut spec, &derived::<super::layout::Layout>());
+    }
+    super::reach::describe(kind, &mut spec, &derived::<super::reach::Reach>());
+    if let Some(section) = super::parse::pods_section(kind) {
+        let mut placement = derived::<super::scheduling::Scheduling>();
+        placement["description"] = "As `placement.mon` of the `Cluster`, for these pods.".into();
+        spec["properties"][section]["properties"]["placement"] = placement;
     }
     if kind == Kind::ObjectStore {
-        let own = derived::<super::Endpoints>();
-        for (name, field) in own["properties"].as_object().into_iter().flatten() {
-            spec["properties"]["gateway"]["properties"][name] = field.clone();
-        }
+        add_fields(&mut spec["properties"]["gateway"], &derived::<super::Endpoints>());
     }
     if kind == Kind::BlockPool {
         spec["properties"]["mirroring"] = derived::<MirroringSpec>();
@@ -145,7 +202,14 @@ fn object_schema(api: Api, kind: Kind) -> Value {
             json!({"type": "string", "description": "`host` means the same as `hostNetwork`."});
     }
     let reserved = rule("self.metadata.name != 'anonymous'", "S3 reserves this name: use another");
-    with_status(spec, &status, (kind == Kind::ObjectStoreUser).then_some(reserved))
+    let mut schema =
+        with_status(spec, &status, (kind == Kind::ObjectStoreUser).then_some(reserved));
+    // A pool's name is in no label, and Rook's own pools have dots.
+    if (api, kind) == (Api::Rook, Kind::BlockPool) {
+        schema["x-kubernetes-validations"] =
+            json!([rule("size(self.metadata.name) <= 63", "use a name of at most 63 characters")]);
+    }
+    schema
 }
 
 fn with_status(spec: Value, status: &Value, name_rule: Option<Value>) -> Value {
@@ -200,6 +264,7 @@ fn rules(api: Api, kind: Kind) -> Vec<Value> {
                 ),
                 immutable("dataDirHostPath", &directory),
                 immutable("network.hostNetwork", &host_network),
+                immutable("external.enable", "self.?external.?enable.orValue(false)"),
             ]
         }
         Kind::BlockPool => vec![failure_domain("self")],
@@ -221,7 +286,7 @@ fn rules(api: Api, kind: Kind) -> Vec<Value> {
     }
 }
 
-fn derived<T: JsonSchema>() -> Value {
+pub(super) fn derived<T: JsonSchema>() -> Value {
     let settings =
         SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
     settings.into_generator().into_root_schema_for::<T>().to_value()

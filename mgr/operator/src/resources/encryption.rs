@@ -31,6 +31,8 @@ pub(super) fn translate(spec: &mut Value) -> Result<(), Invalid> {
     }
     let (Some(storage), mut found) = (spec.get_mut("storage"), Vec::new()) else { return Ok(()) };
     collect(storage, &mut found);
+    let sets = storage.get_mut("storageClassDeviceSets").and_then(Value::as_array_mut);
+    found.extend(sets.into_iter().flatten().filter_map(|set| set.as_object_mut()?.remove(FIELD)));
     if found.iter().all(super::rook::is_off) {
         if found.iter().any(|it| *it == "false") && storage.get(FIELD).is_none() {
             storage[FIELD] = false.into();

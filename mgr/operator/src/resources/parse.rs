@@ -4,6 +4,8 @@ use nacre_maps::ErasureProfile;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::reach::{self, Reach};
+use super::scheduling::Scheduling;
 use super::{Api, Endpoints, Kind, Mirroring, Tuning, copies, endpoints, erasure, rook, tuning};
 
 /// The spec of one kind of resource.
@@ -64,7 +66,16 @@ pub fn parse_with_erasure<S: Spec>(
             is_encrypted: None | Some(false),
             endpoints,
             tuning,
-        } if endpoints == Endpoints::default() && tuning == Tuning::default() => {
+            reaches,
+            scheduling,
+        } if (&endpoints, &tuning, &reaches, &scheduling)
+            == (
+                &Default::default(),
+                &Default::default(),
+                &Default::default(),
+                &Default::default(),
+            ) =>
+        {
             Ok((parsed, erasure))
         }
         _ => Err(Invalid::at("spec", "a field of a later release needs `parse_whole`")),
@@ -82,6 +93,10 @@ pub struct Whole<S> {
     pub is_encrypted: Option<bool>,
     pub endpoints: Endpoints,
     pub tuning: Tuning,
+    /// Of its metadata pool and of its data pool.
+    pub(crate) reaches: [Reach; 2],
+    /// Of its metadata servers or gateways.
+    pub(crate) scheduling: Scheduling,
 }
 
 /// The same as [`parse`], for every valid spec.
@@ -95,8 +110,30 @@ pub fn parse_whole<S: Spec>(api: Api, spec: &Value) -> Result<Whole<S>, Invalid>
     let tuning = if is_cluster { tuning::take(&mut all.spec)? } else { Tuning::default() };
     let is_store = S::KIND == Kind::ObjectStore;
     let endpoints = if is_store { endpoints::take(&mut all.spec)? } else { Endpoints::default() };
+    let reaches = reach::take(S::KIND, &mut all.spec)?;
+    let scheduling = take_scheduling(S::KIND, &mut all.spec)?;
+    if is_cluster {
+        all.ignored.extend(tuning.layout.validate(&typed(all.spec.clone())?)?);
+    }
     let parsed = Parsed { spec: typed(all.spec)?, ignored: all.ignored };
-    Ok(Whole { parsed, erasure, mirroring, is_encrypted, endpoints, tuning })
+    Ok(Whole { parsed, erasure, mirroring, is_encrypted, endpoints, tuning, reaches, scheduling })
+}
+
+/// The section of a spec that describes its pods.
+pub(super) fn pods_section(kind: Kind) -> Option<&'static str> {
+    match kind {
+        Kind::Filesystem => Some("metadataServer"),
+        Kind::ObjectStore => Some("gateway"),
+        _ => None,
+    }
+}
+
+fn take_scheduling(kind: Kind, spec: &mut Value) -> Result<Scheduling, Invalid> {
+    let Some(section) = pods_section(kind) else { return Ok(Scheduling::default()) };
+    let given = spec.get_mut(section).and_then(|it| it.as_object_mut()?.remove("placement"));
+    let path = format!("spec.{section}.placement");
+    let scheduling: Scheduling = deserialize(&path, given.unwrap_or(json!({})))?;
+    scheduling.validate(&path).map(|()| scheduling)
 }
 
 /// The spec as `nacre.io` writes it, not yet validated.

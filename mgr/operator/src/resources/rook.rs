@@ -3,12 +3,12 @@
 //! Most fields are the same. A few have another shape and are moved, and [`fields`] lists those
 //! that Nacre lacks. Any other field stays in place, so that parsing refuses it as unknown.
 
-mod fields;
+pub(crate) mod fields;
 
 use serde_json::{Map, Value, json};
 
 use super::{Invalid, Kind};
-use fields::Rule;
+use fields::{Rule, Table};
 
 pub(super) const NO_MIRROR_DAEMON: &str = "the monitors mirror each pool that enables it";
 
@@ -23,14 +23,68 @@ pub(super) fn translate(kind: Kind, spec: &mut Value) -> Result<Vec<String>, Inv
     }
     let mut ignored = Vec::new();
     for (prefix, table) in fields::of(kind) {
-        for (rule, paths) in *table {
-            for path in paths.split_whitespace() {
-                apply(*rule, spec, "spec", &format!("{prefix}{path}"), &mut ignored)?;
-            }
+        apply_table(prefix, table, spec, &mut ignored)?;
+    }
+    // In Rook, `requireSafeReplicaSize` is off unless it is given.
+    for pool in ["", "/metadataPool", "/dataPool", "/dataPools/0"] {
+        if let Some(Value::Object(replicated)) = spec.pointer_mut(&format!("{pool}/replicated"))
+            && replicated.get("size") == Some(&json!(1))
+        {
+            replicated.entry("requireSafeReplicaSize").or_insert(false.into());
         }
     }
     ignored.sort();
     Ok(ignored)
+}
+
+pub(super) fn apply_table(
+    prefix: &str,
+    table: Table,
+    spec: &mut Value,
+    ignored: &mut Vec<String>,
+) -> Result<(), Invalid> {
+    for (rule, paths) in table {
+        for path in paths.split_whitespace() {
+            apply(*rule, spec, "spec", &format!("{prefix}{path}"), ignored)?;
+        }
+    }
+    Ok(())
+}
+
+/// Why no pool is created for a `CephBlockPool` that only Ceph's own daemons would use.
+pub(crate) fn unneeded_pool(spec: &Value) -> Option<&'static str> {
+    if spec["application"] == "rgw" {
+        Some("no pool is created, because each object store has its own")
+    } else {
+        let is_builtin = spec["name"].as_str().is_some_and(|name| name.starts_with('.'));
+        is_builtin.then_some("no pool is created, because only Ceph's daemons need this one")
+    }
+}
+
+/// Gives a store that names `sharedPools` the settings of those. `pool` finds a pool's spec.
+pub(crate) fn inline_shared_pools(
+    spec: &mut Value,
+    pool: &dyn Fn(&str) -> Option<Value>,
+) -> Result<Option<String>, Invalid> {
+    let Some(mut shared) = take(spec, "", "sharedPools").filter(|it| !is_off(it)) else {
+        return Ok(None);
+    };
+    for field in ["metadataPool", "dataPool"] {
+        let name = take(&mut shared, "", &format!("{field}Name")).unwrap_or_default();
+        let found = name.as_str().and_then(pool).filter(|_| is_off(&spec[field]));
+        let reason = format!("name an existing CephBlockPool, and remove spec.{field}");
+        spec[field] =
+            found.ok_or_else(|| Invalid::at(&format!("spec.sharedPools.{field}Name"), &reason))?;
+    }
+    take(&mut shared, "", "preserveRadosNamespaceDataOnDelete");
+    if !is_off(&shared) {
+        return Err(Invalid::at("spec.sharedPools", "only the names of two pools are supported"));
+    }
+    // The one pool has the metadata too, so it takes the wider of the two failure domains.
+    if spec["dataPool"]["failureDomain"] == "osd" {
+        spec["dataPool"]["failureDomain"] = spec["metadataPool"]["failureDomain"].clone();
+    }
+    Ok(Some("spec.sharedPools: the store has its own pool, with the settings of these".into()))
 }
 
 /// Applies `rule` to the fields at `pattern` below `value`, whose own path is `path`.
@@ -58,6 +112,7 @@ fn apply(
         Rule::Refused(reason) if !is_off(field) => {
             return Err(Invalid::at(&path, &format!("{reason}; remove the field")));
         }
+        Rule::Translated => return Ok(()),
         Rule::Optional if *field != json!("") && *field != json!(0) => return Ok(()),
         Rule::Section if *field != json!({}) => {
             let name = field.as_object().and_then(|fields| fields.keys().next());
@@ -129,11 +184,12 @@ fn move_cluster_fields(spec: &mut Value) -> Result<(), Invalid> {
     if let Some(tolerations) = take(spec, "/placement/all", "tolerations") {
         put(spec, "placement", "tolerations", tolerations)?;
     }
-    if let Some(affinity) = take(spec, "/placement/all", "nodeAffinity") {
-        let labels = required_labels(&affinity).ok_or_else(|| {
-            let reason = "use one required term, whose expressions are `In` with one value each";
-            Invalid::at("spec.placement.all.nodeAffinity", reason)
-        })?;
+    // A node selector would hold beside a daemon's own affinity, which replaces this one.
+    let placement = &spec["placement"];
+    if ["mon", "osd", "arbiter"].iter().all(|kind| placement[kind]["nodeAffinity"].is_null())
+        && let Some(labels) = required_labels(&placement["all"]["nodeAffinity"])
+    {
+        take(spec, "/placement/all", "nodeAffinity");
         put(spec, "placement", "nodeSelector", Value::Object(labels))?;
     }
     Ok(())

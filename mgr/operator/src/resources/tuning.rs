@@ -40,6 +40,7 @@ pub struct Tuning {
     pub resources: MoreResources,
     /// The position of each toleration that has a time, with that time.
     pub toleration_seconds: Vec<(usize, u32)>,
+    pub(crate) layout: super::layout::Layout,
 }
 
 /// Removes these fields from a cluster's spec, and returns them.
@@ -54,6 +55,7 @@ pub(super) fn take(spec: &mut Value) -> Result<Tuning, Invalid> {
         super::validate::resources(&path, Some(&deserialize(&path, given.clone())?))?;
     }
     tuning.resources = deserialize("spec.resources", own.into())?;
+    tuning.layout = super::layout::take(spec)?;
     let all = spec.pointer_mut("/placement/tolerations").and_then(Value::as_array_mut);
     for (at, toleration) in all.into_iter().flatten().enumerate() {
         let Some(given) = toleration.as_object_mut().and_then(|it| it.remove(SECONDS)) else {
@@ -71,9 +73,7 @@ pub(super) fn take(spec: &mut Value) -> Result<Tuning, Invalid> {
 
 pub(super) fn describe(schema: &mut Value, resources: &Value) {
     let fields = &mut schema["properties"];
-    for (name, field) in resources["properties"].as_object().into_iter().flatten() {
-        fields["resources"]["properties"][name] = field.clone();
-    }
+    super::crd::add_fields(&mut fields["resources"], resources);
     let text = "Seconds after which a pod leaves a node that has a `NoExecute` taint.";
     fields["placement"]["properties"]["tolerations"]["items"]["properties"][SECONDS] =
         json!({"type": "integer", "description": text});

@@ -20,11 +20,11 @@ pub(super) const NAME_PATTERN: &str = "^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$";
 pub(super) const NAME_RULE: &str = "use a name of 1 to 40 lower-case letters, digits and hyphens";
 const QUANTITY_PATTERN: &str = r"^(\d+(\.\d*)?|\.\d+)([KMGTPE]i|[mkMGTPE]|[eE]\d+)?$";
 
-fn require(holds: bool, path: &str, rule: &str) -> Result<(), Invalid> {
+pub(super) fn require(holds: bool, path: &str, rule: &str) -> Result<(), Invalid> {
     if holds { Ok(()) } else { Err(Invalid::at(path, rule)) }
 }
 
-fn matches(pattern: &str, text: &str) -> bool {
+pub(super) fn matches(pattern: &str, text: &str) -> bool {
     compile(pattern).is_ok_and(|pattern| pattern.is_match(text.as_bytes()))
 }
 
@@ -117,7 +117,17 @@ pub(super) fn resources(path: &str, resources: Option<&Resources>) -> Result<(),
         };
         require(valid, path, &format!("{amount} is not a quantity such as 2, 500m or 4Gi"))?;
     }
-    Ok(())
+    let limit =
+        limits.get("memory").map(|it| it.as_str().map_or_else(|| it.to_string(), Into::into));
+    let is_tiny = |text: &str| {
+        text.ends_with('m')
+            || super::layout::quantity(text).is_some_and(|it| (1..4 << 20).contains(&it))
+    };
+    require(
+        !limit.is_some_and(|it| is_tiny(&it)),
+        path,
+        "no pod starts with so little memory: write a limit such as 4Gi",
+    )
 }
 
 fn replicated(pool: &str, replicated: &Replicated) -> Result<(), Invalid> {

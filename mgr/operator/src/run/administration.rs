@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use anyhow::Result;
 use futures_util::future::LocalBoxFuture;
 use nacre_admin::auth::Entity;
-use nacre_bucket::Store;
+use nacre_bucket::{Bucket, Store};
 use nacre_client::Cluster;
 use nacre_net::tls::Credentials;
 use nacre_types::OsdId;
 
+use super::BucketSettings;
 use crate::resources::{BackupScheduleSpec, Mirroring};
 
 /// The result of a procedure that waits for the cluster.
@@ -63,8 +64,51 @@ pub trait Administration {
     ) -> Pending<'static, ()> {
         unsupported()
     }
+
+    /// Like [`create_key`](Self::create_key), for a key that may do only what `policy` allows.
+    fn create_limited_key<'a>(
+        &self,
+        _: &'a Store,
+        _user: &'a str,
+        _id: &'a str,
+        _policy: &'a str,
+    ) -> Pending<'a, String> {
+        unsupported()
+    }
+
+    /// Makes sure that every gateway of the store enforces quotas and the policies of keys.
+    fn require_controls<'a>(&self, _: &'a Store) -> Pending<'a, ()> {
+        unsupported()
+    }
+
+    /// Fails unless S3 clients can use the name.
+    fn check_bucket_name(&self, _name: &str) -> Result<()> {
+        anyhow::bail!(UNSUPPORTED)
+    }
+
+    /// Sets a bucket's policy, and its notifications with a webhook for each.
+    fn configure_bucket<'a>(&self, _: &'a Bucket, _: BucketSettings) -> Pending<'a, ()> {
+        unsupported()
+    }
+
+    /// Removes the webhooks that [`configure_bucket`](Self::configure_bucket) made for an account.
+    fn remove_webhooks<'a>(&self, _: &'a Store, _account: &'a str) -> Pending<'a, ()> {
+        unsupported()
+    }
+
+    /// Nacre's form of caps that are written in Ceph's syntax.
+    fn translate_caps(&self, _: BTreeMap<String, String>) -> Result<BTreeMap<String, String>> {
+        anyhow::bail!(UNSUPPORTED)
+    }
+
+    /// A credential as the key that Ceph's libraries take.
+    fn ceph_key(&self, _: &Credentials) -> Result<String> {
+        anyhow::bail!(UNSUPPORTED)
+    }
 }
 
-fn unsupported<T: 'static>() -> Pending<'static, T> {
-    Box::pin(async { anyhow::bail!("this program has neither mirroring nor backups") })
+const UNSUPPORTED: &str = "this program does not have that feature";
+
+fn unsupported<'a, T: 'a>() -> Pending<'a, T> {
+    Box::pin(async { anyhow::bail!(UNSUPPORTED) })
 }

@@ -7,7 +7,7 @@ use kube::api::{
     ApiResource, DeleteParams, DynamicObject, GetParams, GroupVersionKind, ListParams, Patch,
     PatchParams, PostParams, Preconditions, Request,
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::render::MANAGER;
 use crate::resources::{Api, BACKUP_SCHEDULE, Kind, RBD_MIRROR};
@@ -22,6 +22,9 @@ pub enum Type {
     Custom(Api, Kind),
     BackupSchedule,
     RbdMirror,
+    /// One of Rook's smaller kinds.
+    Rook(&'static str),
+    Foreign(Foreign),
     ConfigMap,
     CsiDriver,
     CustomResourceDefinition,
@@ -29,15 +32,27 @@ pub enum Type {
     Deployment,
     EndpointSlice,
     Event,
+    NetworkPolicy,
     Node,
     PersistentVolume,
+    PersistentVolumeClaim,
     Pod,
     PodDisruptionBudget,
     PrometheusRule,
     Secret,
     Service,
     ServiceMonitor,
+    VolumeAttachment,
     VolumeSnapshotContent,
+}
+
+/// A kind that the operator uses only for buckets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Foreign {
+    pub group: &'static str,
+    pub version: &'static str,
+    pub kind: &'static str,
+    pub is_namespaced: bool,
 }
 
 impl Type {
@@ -65,6 +80,7 @@ impl Type {
             Self::Custom(api, kind) => kind.name(api),
             Self::BackupSchedule => BACKUP_SCHEDULE.into(),
             Self::RbdMirror => RBD_MIRROR.into(),
+            Self::Rook(kind) | Self::Foreign(Foreign { kind, .. }) => kind.into(),
             Self::CsiDriver => "CSIDriver".into(),
             _ => format!("{self:?}"),
         }
@@ -74,8 +90,10 @@ impl Type {
         let (group, version) = match self {
             Self::Custom(api, _) => (api.group(), api.version()),
             Self::BackupSchedule => (Api::Nacre.group(), Api::Nacre.version()),
-            Self::RbdMirror => (Api::Rook.group(), Api::Rook.version()),
-            Self::CsiDriver => ("storage.k8s.io", "v1"),
+            Self::RbdMirror | Self::Rook(_) => (Api::Rook.group(), Api::Rook.version()),
+            Self::Foreign(Foreign { group, version, .. }) => (group, version),
+            Self::NetworkPolicy => ("networking.k8s.io", "v1"),
+            Self::CsiDriver | Self::VolumeAttachment => ("storage.k8s.io", "v1"),
             Self::CustomResourceDefinition => ("apiextensions.k8s.io", "v1"),
             Self::DaemonSet | Self::Deployment => ("apps", "v1"),
             Self::EndpointSlice => ("discovery.k8s.io", "v1"),
@@ -103,6 +121,11 @@ impl Kubernetes {
         Ok(Self { client, namespace: namespace.into() })
     }
 
+    /// The same connection for another namespace. An empty name stands for all of them.
+    pub fn within(&self, namespace: &str) -> Self {
+        Self { client: self.client.clone(), namespace: namespace.into() }
+    }
+
     pub fn api(&self, of: Type) -> kube::Api<DynamicObject> {
         use Type::{CsiDriver, CustomResourceDefinition, Node, PersistentVolume};
         let (client, resource) = (self.client.clone(), of.resource());
@@ -111,7 +134,9 @@ impl Kubernetes {
             | CustomResourceDefinition
             | Node
             | PersistentVolume
+            | Type::Foreign(Foreign { is_namespaced: false, .. })
             | Type::VolumeSnapshotContent => kube::Api::all_with(client, &resource),
+            _ if self.namespace.is_empty() => kube::Api::all_with(client, &resource),
             _ => kube::Api::namespaced_with(client, &self.namespace, &resource),
         }
     }
@@ -133,9 +158,47 @@ impl Kubernetes {
         Ok(items(&found["resources"]).iter().any(|served| served["name"] == plural))
     }
 
+    /// Whether the type exists, and this process may list it.
+    pub async fn can_list(&self, of: Type) -> Result<bool> {
+        let ApiResource { group, version, plural, .. } = of.resource();
+        let request =
+            Request::new(format!("/apis/{group}")).get(&version, &GetParams::default())?;
+        let found = optional(reply(self.client.request(request)).await)?.unwrap_or_default();
+        if !items(&found["resources"]).iter().any(|served| served["name"] == plural) {
+            return Ok(false);
+        }
+        match reply(self.client.request(self.request(of).list(&ListParams::default().limit(1))?))
+            .await
+        {
+            Err(error) if matches!(error.downcast_ref(), Some(Refused { code: 403, .. })) => {
+                Ok(false)
+            }
+            listed => listed.map(|_| true),
+        }
+    }
+
     /// Visits the current objects that match a label selector.
     pub async fn list(&self, of: Type, labels: &str, visit: &mut dyn FnMut(&Value)) -> Result<()> {
-        let mut parameters = ListParams::default().labels(labels).limit(PAGE_OBJECTS);
+        self.list_pages(of, ListParams::default().labels(labels), visit).await
+    }
+
+    /// The same for a field selector.
+    pub async fn list_by(
+        &self,
+        of: Type,
+        fields: &str,
+        visit: &mut dyn FnMut(&Value),
+    ) -> Result<()> {
+        self.list_pages(of, ListParams::default().fields(fields), visit).await
+    }
+
+    async fn list_pages(
+        &self,
+        of: Type,
+        parameters: ListParams,
+        visit: &mut dyn FnMut(&Value),
+    ) -> Result<()> {
+        let mut parameters = parameters.limit(PAGE_OBJECTS);
         loop {
             let page = reply(self.client.request(self.request(of).list(&parameters)?)).await?;
             items(&page["items"]).iter().for_each(&mut *visit);
@@ -175,9 +238,23 @@ impl Kubernetes {
         reply(self.client.request(request)).await
     }
 
-    /// Applies a JSON merge patch. Fails if the object has changed since it was `seen`.
-    pub async fn merge(&self, of: Type, seen: &Value, mut patch: Value) -> Result<Value> {
-        patch["metadata"]["resourceVersion"] = seen["metadata"]["resourceVersion"].clone();
+    /// Like [`merge`](Self::merge), for the status.
+    pub async fn merge_status(&self, of: Type, seen: &Value, status: Value) -> Result<()> {
+        let (parameters, patch) =
+            (PatchParams::apply(MANAGER), unless_changed(seen, json!({"status": status})));
+        let request = self.request(of).patch_subresource(
+            "status",
+            name(seen),
+            &parameters,
+            &Patch::Merge(&patch),
+        )?;
+        reply(self.client.request(request)).await.map(drop)
+    }
+
+    /// Applies a JSON merge patch. Fails if the object has changed since it was `seen`, provided
+    /// that has a version.
+    pub async fn merge(&self, of: Type, seen: &Value, patch: Value) -> Result<Value> {
+        let patch = unless_changed(seen, patch);
         let parameters = PatchParams::apply(MANAGER);
         let request = self.request(of).patch(name(seen), &parameters, &Patch::Merge(&patch))?;
         reply(self.client.request(request)).await
@@ -193,6 +270,13 @@ impl Kubernetes {
         let request = self.request(of).delete(name(seen), &parameters)?;
         optional(reply(self.client.request(request)).await).map(drop)
     }
+}
+
+fn unless_changed(seen: &Value, mut patch: Value) -> Value {
+    if let Some(version) = seen["metadata"].get("resourceVersion") {
+        patch["metadata"]["resourceVersion"] = version.clone();
+    }
+    patch
 }
 
 /// The API server's reply to a request that it did not carry out.

@@ -134,6 +134,8 @@ impl Round<'_> {
                     metadata["labels"] = self.context.daemon_labels(component, daemon);
                     for key in [
                         ADDRESS_ANNOTATION,
+                        super::claims::CLAIM_ANNOTATION,
+                        super::claims::ZONE_ANNOTATION,
                         ENCRYPT_ANNOTATION,
                         DISK_ANNOTATION,
                         NODE_ANNOTATION,

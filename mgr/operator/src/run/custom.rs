@@ -10,9 +10,12 @@ use serde_json::{Value, json};
 use super::api::{Type, is_deleting, items, name, text};
 use super::last_spec;
 use super::objects::Objects;
-use crate::planner::{Desired, Resource};
+use crate::planner::{Desired, Resource, store_pool};
+use crate::resources::reach::Reach;
+use crate::resources::scheduling::Scheduling;
 use crate::resources::{
-    Api, ClusterSpec, Endpoints, Kind, Mirroring, ObjectStoreUserSpec, Spec, Tuning, parse_whole,
+    Api, ClusterSpec, Endpoints, FailureDomain, Invalid, Kind, Mirroring, ObjectStoreSpec,
+    ObjectStoreUserSpec, PoolSpec, Spec, Tuning, parse_whole, rook,
 };
 
 const FINALIZER: &str = "nacre.io/operator";
@@ -30,6 +33,10 @@ pub struct Custom {
     pub is_encrypted: Option<bool>,
     pub endpoints: Endpoints,
     pub tuning: Tuning,
+    pub reaches: [Reach; 2],
+    pub scheduling: Scheduling,
+    /// Whether it is valid, and there is nothing to do for it.
+    pub is_inert: bool,
     /// Why the operator does not act on it.
     pub refusal: Option<String>,
     /// Whether an older resource takes its place.
@@ -50,12 +57,7 @@ impl Custom {
     }
 
     pub async fn set_finalizer(&self, objects: &mut Objects, is_wanted: bool) -> Result<()> {
-        let mut finalizers = items(&self.object["metadata"]["finalizers"]).to_vec();
-        finalizers.retain(|entry| entry != FINALIZER);
-        finalizers.extend(is_wanted.then(|| FINALIZER.into()));
-        objects
-            .merge(self.of(), &self.object, json!({"metadata": {"finalizers": finalizers}}))
-            .await
+        objects.merge(self.of(), &self.object, finalizer_patch(&self.object, is_wanted)).await
     }
 
     fn read<S: Spec>(&mut self) -> Resource<S> {
@@ -64,6 +66,7 @@ impl Custom {
             (self.erasure, self.mirroring) = (whole.erasure, whole.mirroring);
             (self.ignored, self.is_encrypted) = (whole.parsed.ignored, whole.is_encrypted);
             (self.endpoints, self.tuning) = (whole.endpoints, whole.tuning);
+            (self.reaches, self.scheduling) = (whole.reaches, whole.scheduling);
             whole.parsed.spec
         });
         self.refusal = spec.as_ref().err().cloned();
@@ -103,10 +106,74 @@ impl Custom {
         }
     }
 
+    fn add_pool(&mut self, pools: &mut BTreeMap<String, Resource<PoolSpec>>) {
+        match rook::unneeded_pool(&self.object["spec"])
+            .filter(|_| self.api == Api::Rook && !self.has_finalizer())
+        {
+            Some(why) => (self.is_inert, self.ignored) = (true, vec![format!("spec: {why}")]),
+            None => self.add_to(pools),
+        }
+    }
+
+    fn add_store(
+        &mut self,
+        objects: &Objects,
+        stores: &mut BTreeMap<String, Resource<ObjectStoreSpec>>,
+    ) {
+        let pool = |name: &str| {
+            Some(objects.get(Type::Custom(self.api, Kind::BlockPool), name)?["spec"].take())
+        };
+        let mut spec = self.object["spec"].clone();
+        let inlined = if self.api == Api::Rook {
+            rook::inline_shared_pools(&mut spec, &pool)
+        } else {
+            Ok(None)
+        };
+        self.object["spec"] = spec;
+        self.add_to(stores);
+        match inlined {
+            Ok(note) => self.ignored.extend(note),
+            Err(_) if self.is_duplicate => {}
+            Err(Invalid(why)) => {
+                stores.entry(self.name().into()).and_modify(|store| store.spec = Err(why.clone()));
+                self.refusal = Some(why);
+            }
+        }
+    }
+
+    /// The pools of a valid resource, each with the OSDs that it uses.
+    pub fn pools(&self, desired: &Desired) -> Option<Vec<(String, (FailureDomain, Reach))>> {
+        let name = (self.refusal.is_none()).then(|| self.name())?;
+        let pools = match self.kind {
+            Kind::BlockPool => vec![(name.into(), desired.pools.get(name)?.spec.clone().ok()?)],
+            Kind::Filesystem => {
+                desired.filesystems.get(name)?.spec.as_ref().ok()?.pools(name).into()
+            }
+            Kind::ObjectStore => {
+                vec![(store_pool(name), desired.stores.get(name)?.spec.clone().ok()?.data_pool)]
+            }
+            Kind::Cluster | Kind::ObjectStoreUser => return None,
+        };
+        // The data pool is the last of both lists.
+        let pairs = pools.into_iter().rev().zip(self.reaches.iter().rev());
+        Some(
+            pairs
+                .map(|((name, pool), reach)| (name, (pool.failure_domain, reach.clone())))
+                .collect(),
+        )
+    }
+
     fn refuse(&mut self, reason: &str) {
         self.is_duplicate = true;
         self.refusal = Some(format!("{reason}. Delete this one"));
     }
+}
+
+pub fn finalizer_patch(object: &Value, is_wanted: bool) -> Value {
+    let mut finalizers = items(&object["metadata"]["finalizers"]).to_vec();
+    finalizers.retain(|entry| entry != FINALIZER);
+    finalizers.extend(is_wanted.then(|| FINALIZER.into()));
+    json!({"metadata": {"finalizers": finalizers}})
 }
 
 pub fn has_finalizer(object: &Value) -> bool {
@@ -131,6 +198,9 @@ pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
                 is_encrypted: None,
                 endpoints: Endpoints::default(),
                 tuning: Tuning::default(),
+                reaches: Default::default(),
+                scheduling: Scheduling::default(),
+                is_inert: false,
             });
         }
     }
@@ -145,9 +215,9 @@ pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
             Kind::Cluster => {
                 one.refuse("the operator manages only one cluster, and already has one")
             }
-            Kind::BlockPool => one.add_to(&mut desired.pools),
+            Kind::BlockPool => one.add_pool(&mut desired.pools),
             Kind::Filesystem => one.add_to(&mut desired.filesystems),
-            Kind::ObjectStore => one.add_to(&mut desired.stores),
+            Kind::ObjectStore => one.add_store(objects, &mut desired.stores),
             Kind::ObjectStoreUser => one.add_user(&mut desired.users),
         }
     }

@@ -1,9 +1,10 @@
 //! What else is installed in Kubernetes: optional APIs, and software that uses the same names.
 
 use anyhow::{Result, ensure};
+use serde_json::Value;
 
 use super::Options;
-use super::api::{Kubernetes, Type, annotation, label, text};
+use super::api::{Kubernetes, Type, annotation, items, label, name, text};
 use crate::render::{MANAGED_BY_LABEL, MANAGER, csi};
 
 /// The namespace of the operator that owns a cluster-scoped object.
@@ -30,8 +31,10 @@ pub enum Conflict {
 pub struct Environment {
     pub csi: csi::Options,
     pub has_prometheus: bool,
-    /// A line for each of Rook's ConfigMaps that has settings, none of which apply.
+    /// A line for each object of Rook's that has no effect, or a harmful one.
     pub unused: Vec<String>,
+    /// The kinds of bucket claims that exist, and that the operator may read.
+    pub bucket_types: Vec<Type>,
 }
 
 impl Environment {
@@ -61,8 +64,48 @@ impl Environment {
                 unused.push(format!("the ConfigMap {name}: {why}"));
             }
         }
-        Ok(Self { csi, has_prometheus, unused })
+        unused.extend(harmful_objects(kubernetes, options.rook && has_prometheus).await);
+        let (all, mut bucket_types) = (kubernetes.within(""), Vec::new());
+        for of in super::buckets::WATCHED {
+            // Classes always exist, and a refused request for them would be noise in audit logs.
+            let is_needed = match of.kind().as_str() {
+                "StorageClass" => !bucket_types.is_empty(),
+                kind => options.rook || !kind.starts_with("Ceph"),
+            };
+            bucket_types.extend((is_needed && all.can_list(of).await?).then_some(of));
+        }
+        Ok(Self { csi, has_prometheus, unused, bucket_types })
     }
+}
+
+/// These are only hints, so what cannot be listed is left out.
+async fn harmful_objects(kubernetes: &Kubernetes, has_rook_monitors: bool) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut read_policy = |policy: &Value| {
+        let rules =
+            items(&policy["spec"]["ingress"]).iter().chain(items(&policy["spec"]["egress"]));
+        let ports = Vec::from_iter(rules.flat_map(|rule| items(&rule["ports"])));
+        let is_for_daemons =
+            |port: &&&Value| (6500..8800).contains(&port["port"].as_u64().unwrap_or(0));
+        let protocols =
+            Vec::from_iter(ports.iter().filter(is_for_daemons).map(|port| &port["protocol"]));
+        if !protocols.is_empty() && protocols.iter().all(|protocol| *protocol != "UDP") {
+            let why = "it allows only TCP, but the daemons need UDP and TCP on all their ports";
+            lines.push(format!("the NetworkPolicy {}: {why}", name(policy)));
+        }
+    };
+    let _ = kubernetes.list(Type::NetworkPolicy, "", &mut read_policy).await;
+    let mut read_monitor = |monitor: &Value| {
+        let app = text(&monitor["spec"]["selector"]["matchLabels"]["app"]);
+        if ["rook-ceph-mgr", "rook-ceph-exporter"].contains(&app) {
+            let why = "it selects nothing; set spec.monitoring.enabled";
+            lines.push(format!("the ServiceMonitor {}: {why}", name(monitor)));
+        }
+    };
+    if has_rook_monitors {
+        let _ = kubernetes.list(Type::ServiceMonitor, "", &mut read_monitor).await;
+    }
+    lines
 }
 
 async fn check_no_rook(kubernetes: &Kubernetes) -> Result<()> {

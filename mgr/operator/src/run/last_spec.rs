@@ -22,7 +22,9 @@ fn without_disks(spec: &ClusterSpec) -> ClusterSpec {
 
 pub fn read(objects: &Objects) -> Option<(ClusterSpec, Tuning)> {
     let admin = objects.all(Type::Secret).find(|secret| label(secret, COMPONENT_LABEL) == ADMIN)?;
-    let tuning = serde_json::from_str(annotation(&admin, TUNING_ANNOTATION)).unwrap_or_default();
+    let mut tuning: Tuning =
+        serde_json::from_str(annotation(&admin, TUNING_ANNOTATION)).unwrap_or_default();
+    tuning.layout.storage.storage_class_device_sets.iter_mut().for_each(|set| set.count = 0);
     Some((serde_json::from_str(annotation(&admin, SPEC_ANNOTATION)).ok()?, tuning))
 }
 

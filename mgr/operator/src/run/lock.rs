@@ -52,6 +52,14 @@ impl Lock {
     }
 }
 
+/// The pod that holds the lock, if it exists.
+pub async fn holder(kubernetes: &Kubernetes) -> Result<Option<Value>> {
+    match kubernetes.get(Type::ConfigMap, NAME).await?.unwrap_or_default()["data"]["pod"].as_str() {
+        Some(pod) => kubernetes.get(Type::Pod, pod).await,
+        None => Ok(None),
+    }
+}
+
 fn has_ended(pod: &Value) -> bool {
     // The time stamp is the end of the grace period.
     let deadline = text(&pod["metadata"]["deletionTimestamp"]).parse::<Timestamp>();

@@ -12,9 +12,10 @@ use nacre_types::EntityName;
 use serde_json::{Value, json};
 
 use super::api::{Type, annotation, label, name, text};
+use super::claims::{CLAIM_ANNOTATION, ZONE_ANNOTATION};
 use super::credentials::{all_caps, keyring};
 use super::round::{ADMIN, Round};
-use super::secrets::{encode, random_uuid};
+use super::secrets::{encode, random_hex, random_uuid};
 use super::storage::find_entity;
 use crate::planner::Workload;
 use crate::render::{self, DAEMON_LABEL, MON_PORT, MonSeed, NODE_ANNOTATION, SEED_KEY};
@@ -111,11 +112,17 @@ impl Round<'_> {
         credentials: &Credentials,
         seed: &MonSeed,
     ) -> Result<()> {
-        let metadata = json!({
+        let mut metadata = json!({
             "name": self.monitor_object(&mon.name),
             "labels": self.context.daemon_labels("mon", &mon.name),
             "annotations": {NODE_ANNOTATION: node, ADDRESS_ANNOTATION: mon.address},
         });
+        metadata["annotations"][ZONE_ANNOTATION] = self.zone_of(node).unwrap_or_default().into();
+        if self.tuning.layout.mon.volume_claim_template.is_some() {
+            // A monitor's name can be used again, but its store must not.
+            let claim = format!("{}-{}", self.monitor_object(&mon.name), random_hex(3)?);
+            metadata["annotations"][CLAIM_ANNOTATION] = claim.into();
+        }
         let mut data = keyring(credentials);
         data[SEED_KEY] = encode(&serde_json::to_string(seed)?);
         self.objects.put_secret(metadata, data).await
@@ -150,6 +157,11 @@ impl Round<'_> {
         }
         let object = self.monitor_object(name);
         self.delete(&Workload::Mon(name.into())).await?;
+        for claim in Vec::from_iter(self.of_component(Type::PersistentVolumeClaim, "mon")) {
+            if label(&claim, DAEMON_LABEL) == name {
+                self.objects.delete(Type::PersistentVolumeClaim, super::api::name(&claim)).await?;
+            }
+        }
         self.objects.delete(Type::Service, &object).await?;
         self.objects.delete(Type::Secret, &object).await
     }

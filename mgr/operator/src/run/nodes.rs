@@ -11,8 +11,9 @@ use serde_json::{Value, json};
 use super::api::{Type, is_deleting, items, label, name, text};
 use super::watch::{Mirror, Watches};
 use crate::planner::Node;
-use crate::render::{COMPONENT_LABEL, DAEMON_LABEL, MANAGED_BY_LABEL, MANAGER};
+use crate::render::{COMPONENT_LABEL, DAEMON_LABEL, MANAGED_BY_LABEL, MANAGER, NODE_LABEL};
 use crate::report::{self, AGENT_PORT};
+use crate::resources::scheduling::Scheduling;
 use crate::resources::{PlacementSpec, Toleration};
 
 const CONCURRENT_FETCHES_MAX: usize = 64;
@@ -34,15 +35,41 @@ impl Nodes {
         }
     }
 
-    pub async fn observe(&self, placement: &PlacementSpec) -> Result<BTreeMap<String, Node>> {
+    pub fn labels(&self) -> Result<BTreeMap<String, Value>> {
+        let mut all = BTreeMap::new();
+        self.nodes.visit(&mut |mut node| {
+            _ = all.insert(text(&node["name"]).to_owned(), node["labels"].take())
+        })?;
+        Ok(all)
+    }
+
+    /// Whether the affinity and the tolerations of one kind of daemon allow a node.
+    pub fn allows(
+        &self,
+        placement: &PlacementSpec,
+        rules: &Scheduling,
+        name: &str,
+        labels: &Value,
+    ) -> bool {
+        let node = self.nodes.get(name).unwrap_or_default();
+        blocking_taint(placement, rules, &node).is_none() && rules.selects(name, labels)
+    }
+
+    /// `rules` are those of the agents.
+    pub async fn observe(
+        &self,
+        placement: &PlacementSpec,
+        rules: &Scheduling,
+    ) -> Result<BTreeMap<String, Node>> {
         let mut nodes = BTreeMap::new();
         self.nodes.visit(&mut |node| {
-            let taint = blocking_taint(placement, &node);
+            let taint = blocking_taint(placement, rules, &node);
             let mut selector = placement.node_selector.iter();
             let state = Node {
                 is_ready: node["ready"] == true,
                 is_cordoned: node["cordoned"] == true,
                 is_allowed: taint.is_none()
+                    && rules.selects(text(&node["name"]), &node["labels"])
                     && selector.all(|(key, value)| node["labels"][key] == *value),
                 taint,
                 report: None,
@@ -71,10 +98,10 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// The pods of monitors and OSDs that are being deleted, with their `workload` and `node`.
-    pub fn terminating_daemons(&self) -> Result<Vec<Value>> {
+    /// The pods of monitors and OSDs, as [`reduce_daemon`] leaves them.
+    pub fn daemons(&self) -> Result<Vec<Value>> {
         let mut pods = Vec::new();
-        self.daemons.visit(&mut |pod| pods.extend((!pod.is_null()).then_some(pod)))?;
+        self.daemons.visit(&mut |pod| pods.push(pod))?;
         Ok(pods)
     }
 
@@ -112,22 +139,30 @@ fn reduce_agent(pod: &Value) -> Value {
 }
 
 fn reduce_daemon(pod: &Value) -> Value {
-    if !is_deleting(pod) {
-        return Value::Null;
-    }
     json!({
         "metadata": {"name": name(pod), "uid": pod["metadata"]["uid"]},
         "workload": format!("{}-{}", label(pod, COMPONENT_LABEL), label(pod, DAEMON_LABEL)),
         "node": pod["spec"]["nodeName"],
+        "nodeLabel": pod["metadata"]["labels"][NODE_LABEL],
+        "isLeaving": is_deleting(pod) || ["Failed", "Succeeded"].contains(&text(&pod["status"]["phase"])),
+        "isDeleted": is_deleting(pod),
+        "ip": pod["status"]["podIP"],
+        "port": pod["spec"]["containers"][0]["ports"][0]["containerPort"],
     })
 }
 
-fn blocking_taint(placement: &PlacementSpec, node: &Value) -> Option<String> {
+fn blocking_taint(placement: &PlacementSpec, rules: &Scheduling, node: &Value) -> Option<String> {
+    let more = rules.tolerations.iter().map(|given| {
+        let [key, operator, value, effect] = ["key", "operator", "value", "effect"]
+            .map(|it| given.0.get(it).map_or("", text).into());
+        Toleration { key, operator, value, effect }
+    });
+    let tolerations = Vec::from_iter(placement.tolerations.iter().cloned().chain(more));
     let is_tolerated = |taint: &Value| {
         taint["effect"] == "PreferNoSchedule"
             || taint["key"] == "nacre.io/lost"
             || text(&taint["key"]).starts_with("node.kubernetes.io/")
-            || placement.tolerations.iter().any(|toleration| tolerates(toleration, taint))
+            || tolerations.iter().any(|toleration| tolerates(toleration, taint))
     };
     let taint = items(&node["taints"]).iter().find(|taint| !is_tolerated(taint))?;
     Some(text(&taint["key"]).into())

@@ -41,7 +41,7 @@ pub struct Objects {
 
 fn selector(of: Type) -> String {
     match of {
-        Type::Custom(..) | Type::BackupSchedule | Type::RbdMirror => String::new(),
+        Type::Custom(..) | Type::BackupSchedule | Type::RbdMirror | Type::Rook(_) => String::new(),
         // Kubernetes copies the labels of our Services to the slices that it makes for them.
         Type::EndpointSlice => format!("endpointslice.kubernetes.io/managed-by={MANAGER}"),
         _ => format!("{MANAGED_BY_LABEL}={MANAGER}"),
@@ -73,8 +73,11 @@ impl Objects {
     pub fn watch(watches: &Watches, apis: &[Api]) -> Self {
         let custom = apis.iter().flat_map(|&api| Kind::ALL.map(|kind| Type::Custom(api, kind)));
         let own = apis.iter().flat_map(|api| match api {
-            Api::Nacre => vec![Type::BackupSchedule],
-            Api::Rook => vec![Type::RbdMirror, Type::EndpointSlice],
+            Api::Nacre => vec![Type::BackupSchedule, Type::PersistentVolumeClaim],
+            Api::Rook => [Type::RbdMirror, Type::EndpointSlice]
+                .into_iter()
+                .chain(super::companions::KINDS.map(Type::Rook))
+                .collect(),
         });
         let lists = custom.chain(own).chain(Type::RENDERED).map(|of| {
             let stale = Rc::new(Cell::new(true));
@@ -125,7 +128,11 @@ impl Objects {
                     Err(_)
                         if matches!(
                             of,
-                            Type::BackupSchedule | Type::RbdMirror | Type::EndpointSlice
+                            Type::BackupSchedule
+                                | Type::RbdMirror
+                                | Type::Rook(_)
+                                | Type::EndpointSlice
+                                | Type::PersistentVolumeClaim
                         ) => {}
                     // Monitoring must not hold up a failover.
                     Err(error) if is_optional(of) => tracing::warn!("{error:#}"),
@@ -145,7 +152,11 @@ impl Objects {
 
     /// `None` for a type that is not watched, or could not be listed.
     pub fn complete_list(&self, of: Type) -> Option<Vec<Value>> {
-        self.lists.get(&of)?.is_complete.then(|| self.all(of).collect())
+        self.is_complete(of).then(|| self.all(of).collect())
+    }
+
+    pub fn is_complete(&self, of: Type) -> bool {
+        self.lists.get(&of).is_some_and(|list| list.is_complete)
     }
 
     pub fn get(&self, of: Type, name: &str) -> Option<Value> {
@@ -179,9 +190,24 @@ impl Objects {
         if self.is_current(&rendered) { Ok(()) } else { self.overwrite(rendered).await }
     }
 
-    pub async fn overwrite(&mut self, mut rendered: Value) -> Result<()> {
+    pub async fn create(&mut self, of: Type, object: &Value) -> Result<()> {
+        let written = self.kubernetes.create(of, object).await;
+        self.record(of, written)
+    }
+
+    pub async fn overwrite(&mut self, rendered: Value) -> Result<()> {
+        self.overwrite_with(rendered, &|_| {}).await
+    }
+
+    /// What `hint` adds does not count when the object is compared later.
+    pub async fn overwrite_with(
+        &mut self,
+        mut rendered: Value,
+        hint: &dyn Fn(&mut Value),
+    ) -> Result<()> {
         let of = Type::of(&rendered);
         rendered["metadata"]["annotations"][HASH_ANNOTATION] = hash(&rendered).into();
+        hint(&mut rendered);
         let written = self.kubernetes.apply(of, &rendered).await;
         self.record(of, written)
     }
@@ -203,13 +229,7 @@ impl Objects {
     }
 
     pub async fn set_status(&mut self, of: Type, seen: &Value, status: &Value) -> Result<()> {
-        let object = json!({
-            "apiVersion": seen["apiVersion"],
-            "kind": seen["kind"],
-            "metadata": {"name": name(seen), "uid": seen["metadata"]["uid"]},
-            "status": status,
-        });
-        let written = self.kubernetes.apply_status(of, &object).await;
+        let written = self.kubernetes.apply_status(of, &super::status::object(seen, status)).await;
         self.record(of, written)
     }
 

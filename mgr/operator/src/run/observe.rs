@@ -48,10 +48,13 @@ impl Outages {
 impl Round<'_> {
     /// Everything but `storage`.
     pub async fn observe(&self) -> Result<Observed> {
-        let nodes = self.nodes.observe(&self.context.spec.placement).await?;
+        let nodes = self
+            .nodes
+            .observe(&self.context.spec.placement, &self.tuning.layout.for_agent())
+            .await?;
         let lost_nodes = nodes.values().filter(|node| !node.is_ready).count();
         let users = self.of_component(Type::Secret, USER_COMPONENT);
-        Ok(Observed {
+        let mut observed = Observed {
             fsid: self.admin().ok().map(|admin| admin.fsid),
             nodes,
             monitors: self.daemons("mon").map(|object| monitor(&object)).collect(),
@@ -60,7 +63,9 @@ impl Round<'_> {
             budgets: self.budgets(),
             users: users.map(|secret| label(&secret, DAEMON_LABEL).into()).collect(),
             storage: None,
-        })
+        };
+        self.add_claims_to(&mut observed);
+        Ok(observed)
     }
 
     /// The Secrets come last, so that they take precedence in a map.

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use nacre_admin::osd;
 use nacre_types::OsdId;
 use serde_json::json;
@@ -33,13 +33,23 @@ impl Round<'_> {
         Ok(map.osds.into_iter().find(|osd| osd.osd == id && osd.uuid == uuid))
     }
 
-    pub async fn create_osd(&mut self, node: &str, disk: &str) -> Result<()> {
+    pub async fn create_osd(&mut self, node: &str, disk: &str, seen: &Observed) -> Result<()> {
+        let disks = &seen.nodes[node].report.as_ref().context("its node has no report")?.disks;
+        let wanted = disks.iter().find(|it| it.id == disk).context("it is gone")?;
+        self.check_not_foreign(node, wanted, disks).await?;
         let uuid = random_uuid(UUID_PREFIX)?;
         let id = self.cluster()?.ask(&osd::New { uuid: uuid.clone(), id: None }).await?.osdid;
-        self.place_osd(id, &uuid, node, disk).await
+        self.place_osd(id, &uuid, node, disk, None).await
     }
 
-    pub async fn place_osd(&mut self, id: u32, uuid: &str, node: &str, disk: &str) -> Result<()> {
+    pub async fn place_osd(
+        &mut self,
+        id: u32,
+        uuid: &str,
+        node: &str,
+        disk: &str,
+        claim: Option<&str>,
+    ) -> Result<()> {
         let found = self.find_osd(id, uuid).await?;
         ensure!(found.is_some_and(|osd| osd.up == 0), "it is up, or is not in the osdmap");
         let credentials = self.issue(&format!("osd.{id}"), None).await?;
@@ -49,6 +59,9 @@ impl Round<'_> {
             "labels": self.context.daemon_labels("osd", &id.to_string()),
             "annotations": {UUID_ANNOTATION: uuid, NODE_ANNOTATION: node, DISK_ANNOTATION: disk},
         });
+        if let Some(claim) = claim {
+            metadata["annotations"][super::claims::CLAIM_ANNOTATION] = claim.into();
+        }
         if self.is_encrypted {
             metadata["annotations"][ENCRYPT_ANNOTATION] = "true".into();
         }

@@ -9,9 +9,10 @@ use super::custom::Custom;
 use super::round::Round;
 use super::steps::Step;
 use super::storage::Report;
+use super::topology::{TWO_SITES, rule_for};
 use crate::planner::{Action, Desired, Plan, Pool, store_pool};
 use crate::render::csi::NODES_POOL;
-use crate::resources::{FailureDomain, Kind, Phase};
+use crate::resources::{Kind, Phase};
 
 impl Round<'_> {
     pub async fn set_pool(&self, name: &str, wanted: Pool, resources: &[Custom]) -> Result<()> {
@@ -59,12 +60,17 @@ impl Round<'_> {
             Some((Kind::ObjectStore, _)) => "rgw",
             _ => "rbd",
         };
+        let reach = self.reaches.get(name).map(|(_, reach)| reach.clone()).unwrap_or_default();
+        let rule = match self.is_stretched() {
+            true => TWO_SITES.into(),
+            false => create_rule(&cluster, rule_for(wanted.failure_domain, &reach)).await?,
+        };
         let create = pool::Create {
             pool: name.into(),
             size: Some(wanted.size),
-            min_size: None,
+            min_size: self.is_stretched().then_some(wanted.size / 2),
             pg_num: (name == NODES_POOL).then_some(1),
-            rule: Some(rule(&cluster, wanted.failure_domain).await?.into()),
+            rule: Some(rule),
             application: Some(application.into()),
         };
         match profile {
@@ -141,19 +147,12 @@ fn lowered_min_size(
     Ok((wanted < size && majority < min_size).then_some(majority))
 }
 
-/// The name of the CRUSH rule for `domain`, which is created if necessary.
-async fn rule(cluster: &Cluster, domain: FailureDomain) -> Result<&'static str> {
-    let (name, domain) = match domain {
-        FailureDomain::Host => ("replicated_rule", "host"),
-        FailureDomain::Osd => ("replicated_osd", "osd"),
-    };
-    if !cluster.ask(&crush::RuleLs {}).await?.0.iter().any(|rule| rule == name) {
-        let failure_domain = Some(domain.into());
-        let create =
-            crush::RuleCreate { name: name.into(), root: None, failure_domain, class: None };
-        cluster.ask(&create).await?;
+/// Creates a CRUSH rule unless it exists, and returns its name.
+pub async fn create_rule(cluster: &Cluster, rule: crush::RuleCreate) -> Result<String> {
+    if !cluster.ask(&crush::RuleLs {}).await?.0.contains(&rule.name) {
+        cluster.ask(&rule).await?;
     }
-    Ok(name)
+    Ok(rule.name)
 }
 
 #[cfg(test)]

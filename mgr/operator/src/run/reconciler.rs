@@ -7,6 +7,7 @@ use anyhow::Result;
 use nacre_client::{ErrorCode, OpError};
 
 use super::api::{Type, is_deleting};
+use super::buckets::Buckets;
 use super::custom::{self, Custom};
 use super::environment::{Conflict, Environment};
 use super::jobs::Setups;
@@ -22,8 +23,8 @@ use super::stuck_pods::StuckPods;
 use super::volumes::with_volumes;
 use super::warnings::Warnings;
 use super::watch::Watches;
-use super::{Administration, Options, is_fatal, stall, status};
-use crate::planner::{Action, Desired, Progress, Storage, plan};
+use super::{Administration, Options, companions, is_fatal, stall, status};
+use crate::planner::{Action, Desired, Observed, Plan, Progress, Storage, plan_with};
 use crate::render::{Context, csi};
 use crate::resources::{Kind, Phase};
 
@@ -41,7 +42,9 @@ pub struct Reconciler<'a> {
     options: &'a Options,
     extensions: &'a csi::Extensions,
     administration: &'a dyn Administration,
+    watches: &'a Watches,
     lock: Lock,
+    buckets: Buckets,
     objects: Objects,
     nodes: Nodes,
     stuck_pods: StuckPods,
@@ -59,12 +62,14 @@ impl<'a> Reconciler<'a> {
         options: &'a Options,
         extensions: &'a csi::Extensions,
         administration: &'a dyn Administration,
-        watches: &Watches,
+        watches: &'a Watches,
     ) -> Result<Self> {
         Ok(Self {
             options,
             extensions,
             administration,
+            watches,
+            buckets: Buckets::default(),
             environment: Environment::detect(&watches.kubernetes, options).await?,
             detected_at: Instant::now(),
             lock: Lock::take(&watches.kubernetes, &options.pod).await?,
@@ -82,14 +87,20 @@ impl<'a> Reconciler<'a> {
     /// Returns whether any resource is progressing.
     pub async fn reconcile(&mut self, warnings: &mut Warnings) -> Result<bool> {
         let outcome = self.round(warnings).await;
+        let mut is_current = outcome.is_ok();
         match &outcome {
             Err(error) if !is_fatal(error) => {
                 if self.failing_since.get_or_insert_with(Instant::now).elapsed() > STALL_GRACE {
                     let cause = format!("{error:#}");
-                    stall::report(&mut self.objects, self.options.apis(), &cause, warnings).await;
+                    is_current =
+                        stall::report(&mut self.objects, self.options.apis(), &cause, warnings)
+                            .await;
                 }
             }
             _ => self.failing_since = None,
+        }
+        if is_current {
+            stall::show_progress();
         }
         outcome
     }
@@ -104,6 +115,7 @@ impl<'a> Reconciler<'a> {
             }
             self.detected_at = Instant::now();
         }
+        self.buckets.watch(self.watches, &self.environment.bucket_types);
         self.objects.refresh(self.environment.has_prometheus).await?;
         let (mut resources, desired) = custom::read(&self.objects, self.options.apis());
         let Some(desired) = desired else {
@@ -122,6 +134,9 @@ impl<'a> Reconciler<'a> {
         let is_running =
             resources.iter().any(|one| one.kind == Kind::Cluster && one.has_finalizer());
         stall::close_budgets(&mut self.objects).await?;
+        if !is_running {
+            companions::release_all(&mut self.objects).await?;
+        }
         for resource in resources {
             let name = resource.name();
             if is_deleting(&resource.object) && !is_running {
@@ -174,7 +189,18 @@ impl<'a> Reconciler<'a> {
                 .find(|one| is_own(one))
                 .map(|one| one.tuning.clone())
                 .unwrap_or_default(),
+            labels: self.nodes.labels()?,
+            reaches: resources.iter().filter_map(|one| one.pools(desired)).flatten().collect(),
+            scheduling: resources
+                .iter()
+                .filter(|one| !one.is_duplicate)
+                .map(|one| ((one.kind, one.name().into()), one.scheduling.clone()))
+                .collect(),
         };
+        if round.tuning.layout.external.enable {
+            let is_progressing = round.reconcile_external(resources, &mut self.session).await?;
+            return Ok(self.buckets.reconcile(&round).await.unwrap_or(true) || is_progressing);
+        }
         if let Err(error) = round.check_identity() {
             for cluster in resources.iter_mut().filter(|one| one.kind == Kind::Cluster) {
                 cluster.refusal.get_or_insert(format!("{error:#}"));
@@ -186,6 +212,10 @@ impl<'a> Reconciler<'a> {
         if let Some(kind) = round.objects.undefined.first().map(|of| of.kind()) {
             let advice = "apply common.yaml again, or run `helm upgrade`";
             failures.insert(None, format!("the CRD of {kind} is missing: {advice}"));
+        }
+
+        if let Err(error) = round.follow_claims().await {
+            warnings.report(format!("cannot record the nodes of daemons on claims: {error:#}"));
         }
 
         // The monitors are consulted last, so that their report is the newest observation.
@@ -205,7 +235,7 @@ impl<'a> Reconciler<'a> {
 
         let desired = with_volumes(&round, desired, report.as_ref()).await?;
         round.is_stopping = desired.is_stopping();
-        let plan = plan(&desired, &observed);
+        let plan = plan_with(&desired, &observed, &round.layout(&observed, report.as_ref()));
         let mut steps = round.steps(&plan.actions, &observed, report.as_ref())?;
         let conversion = |one| round.conversion(one, &plan, report.as_ref()?);
         steps.extend(resources.iter().filter_map(conversion));
@@ -214,9 +244,21 @@ impl<'a> Reconciler<'a> {
                 self.setups.cancel(&super::mirrors::token_secret(pool));
             }
         }
-        failures.extend(act(&mut round, &self.lock, &steps, resources, warnings).await?);
+        failures.extend(act(&mut round, &self.lock, &steps, resources, &observed, warnings).await?);
+        self.lock.check(&round.objects.kubernetes).await?;
+        let cluster = resources.iter().find(|one| is_own(one)).filter(|_| !round.is_stopping);
+        if let Some(cluster) = cluster {
+            for problem in keep_up(&mut round, cluster, &plan, &observed, report.as_ref()).await {
+                failures
+                    .entry(None)
+                    .and_modify(|all| *all += &format!("; {problem}"))
+                    .or_insert(problem.clone());
+                warnings.report(problem);
+            }
+        }
 
         let mut unused = self.environment.unused.clone();
+        unused.extend(report.iter().flat_map(|report| round.unused_labels(report)));
         if let Some(services) = &self.rook_services {
             match services.reconcile(&round.context, round.objects).await {
                 Ok(lines) => unused.extend(lines),
@@ -232,7 +274,8 @@ impl<'a> Reconciler<'a> {
             let key =
                 (resource.kind != Kind::Cluster).then(|| (resource.kind, resource.name().into()));
             let planned = key.as_ref().map_or(Some(&plan.cluster), |key| plan.resources.get(key));
-            let progress = planned
+            let inert = Progress { phase: Phase::Ready, message: String::new() };
+            let progress = if resource.is_inert { Some(&inert) } else { planned }
                 .filter(|planned| {
                     let is_deleting = key.is_some() && planned.phase == Phase::Deleting;
                     !resource.is_duplicate && (is_deleting || resource.refusal.is_none())
@@ -263,14 +306,47 @@ impl<'a> Reconciler<'a> {
         if let Err(error) = backups.and(round.reconcile_rbd_mirrors().await) {
             warnings.report(format!("cannot reconcile backups and mirrors: {error:#}"));
         }
+        // These wait for the OSDs, so they come last and only while all PGs are active.
+        let is_available = report.is_some_and(|it| it.storage.is_available) && !round.is_stopping;
+        let mut outcomes = vec![round.reconcile_companions(is_available).await];
+        if is_available {
+            outcomes.push(self.buckets.reconcile(&round).await);
+        }
+        for outcome in outcomes {
+            let warn =
+                |error| warnings.report(format!("cannot reconcile clients or buckets: {error:#}"));
+            is_progressing |= outcome.map_err(warn).unwrap_or(true);
+        }
         Ok(is_progressing)
     }
+}
+
+/// Does for the `Cluster` what the planner has no actions for. Returns what is in the way.
+async fn keep_up(
+    round: &mut Round<'_>,
+    cluster: &Custom,
+    plan: &Plan,
+    seen: &Observed,
+    report: Option<&Report>,
+) -> Vec<String> {
+    let mut outcomes = vec![round.reconcile_recovery(seen, cluster).await];
+    if let Some(report) = report {
+        outcomes.push(round.reconcile_topology(seen, report).await);
+        // A new OSD could get the id of one whose objects still exist.
+        if !plan.actions.iter().any(|action| matches!(action, Action::RemoveOsd { .. })) {
+            outcomes.push(round.reconcile_claims(seen, &report.storage).await);
+        }
+    }
+    outcomes.into_iter().filter_map(Result::err).map(|error| format!("{error:#}")).collect()
 }
 
 /// Only the finalizer of the `Cluster` is a precondition for the rest of the round.
 async fn add_finalizers(objects: &mut Objects, resources: &[Custom]) -> Result<Failures> {
     let mut failures = Failures::new();
-    for one in resources.iter().filter(|one| one.refusal.is_none() && !one.has_finalizer()) {
+    for one in resources
+        .iter()
+        .filter(|one| one.refusal.is_none() && !one.is_inert && !one.has_finalizer())
+    {
         match one.set_finalizer(objects, true).await {
             Err(error) if one.kind != Kind::Cluster => {
                 let message = format!("cannot add the finalizer: {error:#}");
@@ -314,6 +390,7 @@ async fn act(
     lock: &Lock,
     steps: &[Step<'_>],
     resources: &[Custom],
+    seen: &Observed,
     warnings: &mut Warnings,
 ) -> Result<Failures> {
     let (began, mut failures) = (Instant::now(), Failures::new());
@@ -322,7 +399,7 @@ async fn act(
         if began.elapsed() > PLAN_AGE_MAX {
             break;
         }
-        match round.execute(step, resources).await {
+        match round.execute(step, resources, seen).await {
             Ok(()) => tracing::info!("action: {}", step.describe()),
             Err(error) => {
                 let message = format!("cannot {}: {error:#}", step.describe());

@@ -14,7 +14,9 @@ use super::objects::Objects;
 use super::{Administration, secrets};
 use crate::planner::Desired;
 use crate::render::{COMPONENT_LABEL, Context, csi};
-use crate::resources::{Endpoints, Tuning};
+use crate::resources::reach::Reach;
+use crate::resources::scheduling::Scheduling;
+use crate::resources::{Endpoints, FailureDomain, Kind, Tuning};
 
 /// The component, and the end of the name, of the administrator's Secret. A storage cluster exists
 /// exactly as long as that Secret does.
@@ -39,6 +41,12 @@ pub struct Round<'a> {
     /// By the names of the object stores.
     pub endpoints: BTreeMap<String, Endpoints>,
     pub tuning: Tuning,
+    /// The labels of each node.
+    pub labels: BTreeMap<String, Value>,
+    /// By the names of the pools.
+    pub reaches: BTreeMap<String, (FailureDomain, Reach)>,
+    /// Of the metadata servers and the gateways, by their resource.
+    pub scheduling: BTreeMap<(Kind, String), Scheduling>,
 }
 
 impl Round<'_> {

@@ -88,9 +88,26 @@ pub async fn write_object(
     if is_deleting(&seen) && items(&seen["metadata"]["finalizers"]).is_empty() {
         return Ok(());
     }
-    let old = &seen["status"];
+    let (old, status) = (&seen["status"], compose(&seen, object, ignored, &progress, details));
+    if status != *old {
+        objects.set_status(of, &seen, &status).await?;
+    }
+    if status["phase"] != old["phase"] || status["message"] != old["message"] {
+        objects.kubernetes.create(Type::Event, &event(object, &progress)).await?;
+    }
+    Ok(())
+}
+
+/// The new status of an object that is now `seen`, for the spec that it had as `object`.
+pub fn compose(
+    seen: &Value,
+    object: &Value,
+    ignored: &[String],
+    progress: &Progress,
+    details: &Value,
+) -> Value {
     let mut status = json!(Status {
-        conditions: vec![ready(&progress, &old["conditions"][0])],
+        conditions: vec![ready(progress, &seen["status"]["conditions"][0])],
         phase: progress.phase,
         message: progress.message.clone(),
         observed_generation: object["metadata"]["generation"].as_i64().unwrap_or(0),
@@ -102,16 +119,20 @@ pub async fn write_object(
             status[key] = value.clone();
         }
     }
-    if status != *old {
-        objects.set_status(of, &seen, &status).await?;
-    }
-    if status["phase"] != old["phase"] || status["message"] != old["message"] {
-        objects.kubernetes.create(Type::Event, &event(object, &progress)).await?;
-    }
-    Ok(())
+    status
 }
 
-fn ready(progress: &Progress, old: &Value) -> Condition {
+/// What server-side apply needs to set the status of the object that was `seen`.
+pub fn object(seen: &Value, status: &Value) -> Value {
+    json!({
+        "apiVersion": seen["apiVersion"],
+        "kind": seen["kind"],
+        "metadata": {"name": name(seen), "uid": seen["metadata"]["uid"]},
+        "status": status,
+    })
+}
+
+pub fn ready(progress: &Progress, old: &Value) -> Condition {
     let status = if progress.phase == Phase::Ready { "True" } else { "False" };
     let since = old["lastTransitionTime"].as_str().filter(|_| old["status"] == status);
     Condition {
@@ -123,7 +144,7 @@ fn ready(progress: &Progress, old: &Value) -> Condition {
     }
 }
 
-fn event(object: &Value, progress: &Progress) -> Value {
+pub fn event(object: &Value, progress: &Progress) -> Value {
     let metadata = &object["metadata"];
     json!({
         "metadata": {"generateName": format!("{}-", name(object))},

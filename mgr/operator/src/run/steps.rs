@@ -151,7 +151,12 @@ impl Round<'_> {
         Some((kind, name.clone()))
     }
 
-    pub async fn execute(&mut self, step: &Step<'_>, resources: &[Custom]) -> Result<()> {
+    pub async fn execute(
+        &mut self,
+        step: &Step<'_>,
+        resources: &[Custom],
+        seen: &Observed,
+    ) -> Result<()> {
         let action = match step {
             Step::RemoveSeed(name) => return self.remove_seed(name).await,
             Step::UpdateCredential(secret, report) => {
@@ -168,9 +173,9 @@ impl Round<'_> {
             Action::Bootstrap(nodes) => self.bootstrap(nodes).await,
             Action::AddMon { name, node } => self.add_monitor(name, node).await,
             Action::RemoveMon(name) => self.remove_monitor(name).await,
-            Action::CreateOsd { node, disk } => self.create_osd(node, disk).await,
+            Action::CreateOsd { node, disk } => self.create_osd(node, disk, seen).await,
             Action::AdoptOsd { id, uuid, node, disk } => {
-                self.place_osd(*id, uuid, node, disk).await
+                self.place_osd(*id, uuid, node, disk, None).await
             }
             Action::RecordCopies { id, nodes } => self.record_copies(*id, nodes).await,
             Action::MarkOut(id) => self.mark_out(*id).await,
@@ -212,6 +217,7 @@ impl Round<'_> {
                 self.objects.apply(agents).await
             }
             Action::Forget => {
+                self.delete_all(Type::PersistentVolumeClaim).await?;
                 self.delete_all(Type::Service).await?;
                 self.delete_all(Type::Secret).await
             }

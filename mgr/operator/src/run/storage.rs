@@ -16,6 +16,7 @@ use super::api::annotation;
 use super::credentials::CSI_ENTITY;
 use super::osds::{NOOUT_ANNOTATION, UUID_PREFIX};
 use super::secrets;
+use super::topology::{Placed, TWO_SITES, flatten};
 use crate::planner::{OsdState, Pool, Storage};
 use crate::resources::FailureDomain;
 
@@ -35,6 +36,11 @@ pub struct Report {
     pub profiles: BTreeMap<String, String>,
     /// Empty if the monitors are of an earlier release.
     pub keys: keys::Keys,
+    pub tree: Vec<Placed>,
+    /// The name of each pool's CRUSH rule.
+    pub rules: BTreeMap<String, String>,
+    /// The replicas in each site, once the cluster has two.
+    pub site_copies: Option<u32>,
 }
 
 impl Report {
@@ -115,7 +121,20 @@ async fn observe(cluster: Cluster, in_maintenance: bool) -> Result<Report> {
         Err(error) if error.code == ErrorCode::InvalidArgument => keys::Keys::default(),
         keys => keys?,
     };
+    let rule_name = |id| Some(rules.iter().find(|it| it.rule_id == id)?.rule_name.clone());
+    let sites = rules.iter().find(|rule| rule.rule_name == TWO_SITES);
+    let site_copies = sites.and_then(|rule| match rule.steps.get(2)? {
+        crush::Step::Choose { num, .. } => (*num).try_into().ok(),
+        _ => None,
+    });
     Ok(Report {
+        tree: flatten(cluster.ask(&osd::Tree {}).await?.nodes),
+        rules: map
+            .pools
+            .iter()
+            .filter_map(|pool| Some((pool.pool_name.clone(), rule_name(pool.crush_rule)?)))
+            .collect(),
+        site_copies,
         keys,
         cluster,
         storage,

@@ -4,7 +4,7 @@
 //! leaving one behind, and deleting the Secret rotates the secret key. A resource that has never
 //! had a Secret adopts the existing key, which applications may still use after a restore.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use nacre_bucket::{Error, Store};
 use nacre_client::ErrorCode;
 use ring::digest::{SHA256, digest};
@@ -36,6 +36,34 @@ impl Round<'_> {
         Ok(format!("{scheme}://{service}.{namespace}.svc:{port}"))
     }
 
+    pub async fn open_store(&self, store: &str) -> Result<Store> {
+        let pool = self.cluster()?.pool(&store_pool(store)).await;
+        Ok(Store::open(pool.with_context(|| format!("waiting for the object store {store}"))?)
+            .await?)
+    }
+
+    /// Returns the secret of the key `id` of `user`, which is created unless it exists in this form.
+    pub async fn ensure_key(
+        &self,
+        store: &Store,
+        user: &str,
+        id: &str,
+        policy: Option<&str>,
+    ) -> Result<String> {
+        match store.key(id).await {
+            Ok(key) if key.user == user && key.policy == policy.unwrap_or_default() => {
+                return self.administration.unseal(store, id, &key.secret).await;
+            }
+            Ok(_) => revoke_key(store, id).await?,
+            Err(Error::NoKey(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+        match policy {
+            Some(policy) => self.administration.create_limited_key(store, user, id, policy).await,
+            None => self.administration.create_key(store, user, id).await,
+        }
+    }
+
     /// The Secret that the status names: none until it has first existed.
     pub fn issued_secret(&self, user: &Custom) -> Option<String> {
         let spec = spec_of(&self.desired.users, user.name()).ok();
@@ -50,7 +78,7 @@ impl Round<'_> {
         ensure!(has_finalizer(&self.objects.require(user.of(), name)?), "it has no finalizer yet");
         let secret = self.user_secret(name, store);
         ensure!(!self.has_secret(&secret), "another user has the Secret {secret}: rename this one");
-        let accounts = Store::open(self.cluster()?.pool(&store_pool(store)).await?).await?;
+        let accounts = self.open_store(store).await?;
         if !accounts.has_user(name).await? {
             accounts.restore_user(name).await?;
         }
@@ -111,7 +139,7 @@ impl Round<'_> {
     /// is created.
     pub async fn check_key(&mut self, secret: &str, store: &str) -> Result<()> {
         let (seen, id) = (self.objects.require(Type::Secret, secret)?, key_id(secret));
-        let accounts = Store::open(self.cluster()?.pool(&store_pool(store)).await?).await?;
+        let accounts = self.open_store(store).await?;
         let record = match accounts.key(&id).await {
             Ok(record) if record.user == label(&seen, DAEMON_LABEL) => record,
             Ok(_) | Err(Error::NoKey(_)) => return self.objects.delete(Type::Secret, secret).await,
@@ -139,12 +167,12 @@ impl Round<'_> {
     }
 }
 
-fn key_id(secret: &str) -> String {
+pub fn key_id(secret: &str) -> String {
     hex(&digest(&SHA256, secret.as_bytes()).as_ref()[..10]).to_uppercase()
 }
 
 /// An account that owns buckets stays without keys, so that a new resource can adopt it.
-async fn close_account(accounts: &Store, name: &str) -> Result<()> {
+pub async fn close_account(accounts: &Store, name: &str) -> Result<()> {
     match accounts.remove_user(name).await {
         Err(Error::NoUser(_)) => {}
         Err(Error::UserHasBucket { .. }) => {
@@ -157,7 +185,7 @@ async fn close_account(accounts: &Store, name: &str) -> Result<()> {
     Ok(())
 }
 
-async fn revoke_key(accounts: &Store, id: &str) -> Result<()> {
+pub async fn revoke_key(accounts: &Store, id: &str) -> Result<()> {
     match accounts.remove_key(id).await {
         Err(Error::NoKey(_)) => Ok(()),
         removed => Ok(removed?),

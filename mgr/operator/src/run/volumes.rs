@@ -88,6 +88,12 @@ pub async fn with_volumes(
             }
         }
     }
+    if desired.is_deleting || desired.stores.values().any(|store| store.is_deleting) {
+        for (store, claim) in super::buckets::dependents(round).await? {
+            desired.stores.entry(store).and_modify(|store| store.volumes.push(claim.clone()));
+            desired.volumes.push(claim);
+        }
+    }
     Ok(desired)
 }
 

@@ -35,6 +35,11 @@ pub struct Mirror {
 }
 
 impl Mirror {
+    /// An object that has no namespace.
+    pub fn get(&self, name: &str) -> Option<Value> {
+        serde_json::from_str(self.objects.borrow().as_ref()?.get(&format!("/{name}"))?).ok()
+    }
+
     /// Fails unless the mirror is complete.
     pub fn visit(&self, visit: &mut dyn FnMut(Value)) -> Result<()> {
         let objects = self.objects.borrow();
@@ -44,6 +49,10 @@ impl Mirror {
         }
         Ok(())
     }
+}
+
+fn key(object: &DynamicObject) -> String {
+    format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any())
 }
 
 impl Watches {
@@ -70,16 +79,16 @@ impl Watches {
                     objects.take().is_some()
                 }
                 Event::InitApply(object) => {
-                    listed.insert(object.name_any(), compact(&object));
+                    listed.insert(key(&object), compact(&object));
                     false
                 }
                 Event::InitDone => objects.replace(std::mem::take(&mut listed)).is_none(),
                 Event::Apply(object) => objects.as_mut().is_some_and(|objects| {
                     let new = compact(&object);
-                    objects.insert(object.name_any(), new.clone()) != Some(new)
+                    objects.insert(key(&object), new.clone()) != Some(new)
                 }),
                 Event::Delete(object) => {
-                    objects.as_mut().is_some_and(|all| all.remove(&object.name_any()).is_some())
+                    objects.as_mut().is_some_and(|all| all.remove(&key(&object)).is_some())
                 }
             }
         };

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use anyhow::{Context as _, Result};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::api::{Type, annotation, is_deleting, items, name, text};
 use super::environment::NAMESPACE_ANNOTATION;
@@ -16,6 +16,7 @@ use super::osds::ENCRYPT_ANNOTATION;
 use super::round::Round;
 use crate::planner::{RETAINED, Resource, Workload, WorkloadState, store_pool};
 use crate::render::{self, DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
+use crate::resources::Kind;
 
 /// The [`key`] of the workload with which an object is deleted.
 pub const WORKLOAD_ANNOTATION: &str = "nacre.io/workload";
@@ -63,7 +64,7 @@ impl Round<'_> {
         secret.map_or_else(|| self.objects.require(Type::Deployment, &name), Ok)
     }
 
-    fn render(&self, workload: &Workload) -> Result<Vec<Value>> {
+    pub fn render(&self, workload: &Workload) -> Result<Vec<Value>> {
         let (context, image) = (&self.context, self.image);
         let objects = match workload {
             Workload::Mon(name) => {
@@ -72,6 +73,7 @@ impl Round<'_> {
                 let mut daemon =
                     render::mon(context, image, name, annotation(&placed, NODE_ANNOTATION));
                 daemon["metadata"]["annotations"][ADDRESS_ANNOTATION] = address.to_string().into();
+                self.place(workload, &placed, &mut daemon);
                 // A deleted Service must come back with the address that is in the monmap.
                 let mut service = render::mon_service(context, name);
                 service["spec"]["clusterIP"] = address.ip().to_string().into();
@@ -87,6 +89,7 @@ impl Round<'_> {
                     let args = &mut daemon["spec"]["template"]["spec"]["containers"][0]["args"];
                     args.as_array_mut().expect("a daemon has arguments").push("--encrypt".into());
                 }
+                self.place(workload, &placed, &mut daemon);
                 vec![daemon]
             }
             Workload::Mds(fs, letter) => {
@@ -131,6 +134,7 @@ impl Round<'_> {
 
     fn annotated(&self, workload: &Workload, mut object: Value) -> Value {
         render::tune(&mut object, &self.tuning);
+        self.add_pod_settings(workload, &mut object);
         let of = Type::of(&object);
         let annotations = &mut object["metadata"]["annotations"];
         if !matches!((of, workload), (Type::Secret, _) | (Type::Service, Workload::Mon(_))) {
@@ -140,6 +144,33 @@ impl Round<'_> {
             annotations[NAMESPACE_ANNOTATION] = self.context.namespace.into();
         }
         object
+    }
+
+    /// Adds what the specs and the operator's options say of pods, beyond the released types.
+    fn add_pod_settings(&self, workload: &Workload, object: &mut Value) {
+        let (layout, is_deployment) = (&self.tuning.layout, object["kind"] == "Deployment");
+        let own = |kind, name: &String| self.scheduling.get(&(kind, name.clone())).cloned();
+        let rules = match workload {
+            Workload::Mon(_) | Workload::Osd(_) => None,
+            Workload::Agent => Some(layout.for_agent()),
+            Workload::Mds(fs, _) => {
+                Some(own(Kind::Filesystem, fs).unwrap_or_default().over(&layout.placement.all))
+            }
+            Workload::S3(store) => {
+                Some(own(Kind::ObjectStore, store).unwrap_or_default().over(&layout.placement.all))
+            }
+            _ => is_deployment.then(|| layout.placement.all.clone()),
+        };
+        rules.iter().for_each(|rules| render::scheduling::schedule(object, rules));
+        let Some(pod) = object.pointer_mut("/spec/template/spec") else { return };
+        if !self.extensions.pull_secrets.is_empty() {
+            pod["imagePullSecrets"] =
+                self.extensions.pull_secrets.iter().map(|it| json!({"name": it})).collect();
+        }
+        // A controller of an earlier release would refuse an option.
+        if *workload == Workload::Csi && is_deployment && layout.restart_pods_with_dead_mounts {
+            pod["containers"][0]["env"] = json!([{"name": "NACRE_RESTART_PODS", "value": "true"}]);
+        }
     }
 
     /// The agents in the form that erases this cluster's data.
@@ -191,8 +222,18 @@ impl Round<'_> {
             self.replace_restored_credential(workload).await?;
         }
         self.create_secrets(workload).await?;
+        if let Workload::Mon(name) = workload
+            && super::monitors::has_seed(&self.placement(workload)?)
+        {
+            self.create_monitor_claim(name).await?;
+        }
+        let node = self.usual_node(workload);
+        let hint =
+            |object: &mut Value| node.iter().for_each(|it| render::scheduling::prefer(object, it));
         for object in rendered {
-            self.objects.apply(object).await?;
+            if !self.objects.is_current(&object) {
+                self.objects.overwrite_with(object, &hint).await?;
+            }
         }
         Ok(())
     }
@@ -200,7 +241,8 @@ impl Round<'_> {
     /// The terminating pods of daemons that were removed or have moved. On a lost node they would
     /// stay without a controller, and a budget that matches such a pod allows no eviction.
     pub fn abandoned_pods(&self) -> Result<Vec<Value>> {
-        let mut pods = self.nodes.terminating_daemons()?;
+        let mut pods = self.nodes.daemons()?;
+        pods.retain(|pod| pod["isDeleted"] == true);
         pods.retain(|pod| {
             let placed =
                 from_key(text(&pod["workload"])).and_then(|daemon| self.placement(&daemon).ok());

@@ -44,7 +44,9 @@ fn helm_uninstall_removes_only_the_operator() {
     for object in objects("deploy/rook/common.yaml") {
         let metadata = &object["metadata"];
         // The namespace is not part of the chart.
-        if object["kind"] != "Namespace" && metadata["name"] != "rook-ceph-operator" {
+        let is_operators = metadata["name"].as_str().unwrap().starts_with("rook-ceph-operator")
+            || object["kind"].as_str().unwrap().starts_with("ValidatingAdmissionPolicy");
+        if object["kind"] != "Namespace" && !is_operators {
             assert_eq!(metadata["annotations"]["helm.sh/resource-policy"], "keep", "{metadata}");
         }
     }

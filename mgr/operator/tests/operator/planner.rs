@@ -27,6 +27,8 @@ fn live(world: &mut World, events: &[(Event, usize, usize)]) -> Result<()> {
         world.happen(Event::BlankDisk, node);
     }
     world.run(20 * world.random(3))?;
+    let zones = ["", "aabca", "abcab"][world.random(3)];
+    world.set_zones(&zones[..zones.len().min(world.machines.len())]);
     for &(event, node, ticks) in events {
         world.run(ticks)?;
         world.happen(event, node);

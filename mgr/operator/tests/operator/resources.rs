@@ -50,10 +50,21 @@ fn a_bad_spec_is_refused_with_the_field_and_the_remedy() {
             storage: {nodes: [{name: a}, {name: a}]} => listed twice
             cleanupPolicy: {confirmation: please} => yes-really-destroy-data
             resources: {osd: {limits: {memory: 4GB}}} => not a quantity
-            placement: {tolerations: [{key: a, effect: Never}]} => NoSchedule";
+            resources: {osd: {limits: {memory: 4m}}} => so little memory
+            resources: {mon: {limits: {memory: 512}}} => so little memory
+            placement: {tolerations: [{key: a, effect: Never}]} => NoSchedule
+            placement: {osd: {nodeAfinity: {}}} => nodeAfinity
+            mon: {stretchCluster: {zones: [{name: a}, {name: b}]}} => one is the arbiter
+            mon: {zones: [{name: a}, {name: a}]} => each zone once
+            mon: {volumeClaimTemplate: {spec: {}}} => such as 100Gi
+            mon: {volumeClaimTemplate: {spec: {storageClass: a}}} => storageClass
+            storage: {storageClassDeviceSets: [{name: a}]} => list one claim
+            storage: {storageClassDeviceSets: [{name: a, count: 1001}]} => at most 1000
+            storage: {storageClassDeviceSets: [{name: a, volumeClaimTemplates: [{spec: {}}]}]} => Block
+            {external: {enable: true}, storage: {useAllDevices: true}} => its own disks";
         assert_refused(api, Kind::Cluster, cluster);
         let pool = "replicated: {size: 0} => 1 to 10
-            replicated: {size: 1} => requireSafeReplicaSize
+            replicated: {size: 1, requireSafeReplicaSize: true} => requireSafeReplicaSize
             erasureCoded: {dataChunks: 1, codingChunks: 1} => at least 2 data shards
             erasureCoded: {dataChunk: 2} => unknown field
             {erasureCoded: {dataChunks: 4, codingChunks: 2}, replicated: {size: 2}} => 3 or more
@@ -63,7 +74,9 @@ fn a_bad_spec_is_refused_with_the_field_and_the_remedy() {
             mirroring: {enabled: true, peer: {}} => spec.mirroring.peer: unknown field
             mirroring: {enabled: true, peers: {secretNames: [a, b]}} => one peer
             mirroring: {enabled: true, snapshotSchedules: [{interval: 0m}]} => such as 5m
-            failureDomain: rack => expected `host` or `osd`";
+            crushRoot: 'a b' => name a bucket
+            replicated: {size: 3, replicasPerFailureDomain: 2} => half of size
+            failureDomain: shelf => spec.failureDomain";
         assert_refused(api, Kind::BlockPool, pool);
         let filesystem = "dataPools: [{}, {}] => exactly one
             dataPools: [{erasureCoded: {dataChunks: 2, codingChunks: 1}}, {}] => exactly one
@@ -78,6 +91,7 @@ fn a_bad_spec_is_refused_with_the_field_and_the_remedy() {
         assert_refused(api, Kind::ObjectStore, store);
         assert_refused(api, Kind::ObjectStoreUser, "{} => spec.store");
     }
+    assert_refused(Api::Nacre, Kind::BlockPool, "replicated: {size: 1} => requireSafeReplicaSize");
     let only_rook = "cephVersion: {image: a} => unknown field
         storage: {deviceFilter: ''} => would match every disk";
     assert_refused(Api::Nacre, Kind::Cluster, only_rook);
@@ -89,20 +103,17 @@ fn rook_fields_that_protect_data_or_select_disks_are_never_ignored() {
         storage: {encrypted: false, nodes: [{config: {encryptedDevice: 'true'}}]} => wherever it
         storage: {config: {encrypted: 'true'}} => spec.storage.config.encrypted: unknown
         storage: {config: {metadataDevice: sdb}} => one disk
-        storage: {storageClassDeviceSets: [{count: 3}]} => not volume claims
         storage: {useAllNodes: true, nodes: [{name: a}]} => remove one of the two
         storage: {deviceFilter: sdb, nodes: [{name: a, useAllDevices: true}]} => Rook overrides
         storage: {devices: [{name: sdb}], nodes: [{name: a, deviceFilter: sd}]} => Rook overrides
         security: {kms: {tokenSecretName: a}} => the monitors keep the keys
-        placement: {osd: {tolerations: [{key: a}]}} => spec.placement.osd
-        placement: {all: {nodeAffinity: {preferred: []}}} => one required term
+        placement: {all: {nodeAffinity: {preferred: []}}} => preferred
+        cephConfig: {global: {ms_bind_ipv6: 'true'}} => nacre config set
         network: {provider: multus} => spec.network.provider
-        external: {enable: true} => only the CSI driver
         cleanupPolicy: {sanitizeDisks: {method: complete}} => does not overwrite
         healthCheck: {daemonHealth: {mon: {timeout: 500ms}}} => use a duration";
     assert_refused(Api::Rook, Kind::Cluster, cluster);
-    let pool = "deviceClass: ssd => device classes
-        parameters: {min_size: '3'} => spec.parameters.min_size
+    let pool = "parameters: {min_size: '3'} => spec.parameters.min_size
         quotas: {maxSize: 1Gi} => nacre pool set";
     assert_refused(Api::Rook, Kind::BlockPool, pool);
     let filesystem = "dataPools: [{erasureCoded: {dataChunks: 2}}] => dataPools[0].erasureCoded

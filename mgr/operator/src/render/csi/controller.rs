@@ -36,6 +36,14 @@ pub(super) fn deployment(context: &Context<'_>, image: &str, options: &Options) 
             "labelSelector": {"matchLabels": {"app": context.name(COMPONENT)}},
             "matchLabelKeys": ["pod-template-hash"],
         }],
+        "affinity": {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{
+            "weight": 100,
+            "podAffinityTerm": {
+                "topologyKey": crate::resources::layout::ZONE_LABEL,
+                "labelSelector": {"matchLabels": {"app": context.name(COMPONENT)}},
+                "matchLabelKeys": ["pod-template-hash"],
+            },
+        }]}},
         "containers": std::iter::once(driver).chain(sidecars).collect::<Value>(),
         "volumes": [{"name": "sockets", "emptyDir": {}}, credential_volume(context)],
     });

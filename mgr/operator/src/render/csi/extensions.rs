@@ -12,6 +12,10 @@ const METADATA_PORT: u16 = 50051;
 pub struct Extensions {
     pub addons_image: Option<String>,
     pub snapshot_metadata_image: Option<String>,
+    /// The operator's own image, for the container that withdraws its statuses while it is down.
+    pub deputy_image: Option<String>,
+    /// The pull Secrets of all pods that the operator creates.
+    pub pull_secrets: Vec<String>,
 }
 
 impl Extensions {
@@ -21,6 +25,14 @@ impl Extensions {
         let address = socket(DRIVERS[usize::from(context.rook)]);
         let mut add = |list: &str, item| pod[list].as_array_mut().expect("a list").push(item);
         let mut objects = Vec::new();
+        if let Some(image) = &self.deputy_image {
+            let mut deputy = container("deputy", image);
+            let command = ["nacre", "operator", "deputy", "--namespace", context.namespace];
+            deputy["command"] =
+                command.into_iter().chain(context.rook.then_some("--rook")).collect();
+            deputy["volumeMounts"] = json!([]);
+            add("containers", deputy);
+        }
         if let Some(image) = &self.addons_image {
             add("containers", addons(context, image, &address));
             // The sidecar does not call the driver unless the class names a Secret that exists.

@@ -4,10 +4,10 @@
 //! change which disks are used. Every other field is refused unless it is switched off.
 
 use crate::resources::Kind;
-use Rule::{Ignored, Optional, Refused, Section};
+use Rule::{Ignored, Optional, Refused, Section, Translated};
 
 #[derive(Clone, Copy)]
-pub(super) enum Rule {
+pub(crate) enum Rule {
     /// The field is named in the status, with this reason.
     Ignored(&'static str),
     /// The spec is invalid for this reason, unless the field is switched off.
@@ -16,13 +16,15 @@ pub(super) enum Rule {
     Optional,
     /// An object that the earlier rules must have emptied.
     Section,
+    /// Other code translates the field.
+    Translated,
 }
 
 /// Rules in the order of their application, each with its paths. A path passes through lists.
-type Table = &'static [(Rule, &'static str)];
+pub(crate) type Table = &'static [(Rule, &'static str)];
 
 /// The tables of a kind, each with the prefix of its paths.
-pub(super) fn of(kind: Kind) -> &'static [(&'static str, Table)] {
+pub(in crate::resources) fn of(kind: Kind) -> &'static [(&'static str, Table)] {
     match kind {
         Kind::Cluster => &[
             ("", CLUSTER),
@@ -49,8 +51,7 @@ const POD_SETTINGS: Rule = Ignored("the operator sets the pods' metadata, priori
 const POLLING: Rule = Ignored("the operator checks health at its own interval");
 const DATA_IS_KEPT: Rule = Ignored("deleting the resource never deletes its data");
 const NO_MIRRORING: Rule = Refused("the operator mirrors only block pools");
-const NO_CLASSES: Rule = Refused("the operator does not manage device classes or CRUSH locations");
-const NO_CLAIMS: Rule = Refused("daemons use the nodes' own disks, not volume claims");
+const BY_HOST: Rule = Ignored("the replicas within a zone are always on different hosts");
 
 const CLUSTER: Table = &[
     (Optional, "disruptionManagement.osdMaintenanceTimeout"),
@@ -68,7 +69,7 @@ const CLUSTER: Table = &[
     (
         Ignored("Nacre has no such pod"),
         "resources.mgr-sidecar resources.prepareosd resources.cleanup resources.exporter
-         resources.cmd-reporter monitoring.exporter",
+         resources.cmd-reporter monitoring.exporter placement.cleanup",
     ),
     (
         Ignored("the dashboard is at / on port 8443, or 7000 without ssl"),
@@ -122,12 +123,26 @@ const CLUSTER: Table = &[
     (Ignored(super::NO_MIRROR_DAEMON), "rbdMirroring"),
     (Refused("the monitors keep the keys of disks"), "security.kms"),
     (Refused("replace the keys of disks with `nacre osd rotate-key`"), "security.keyRotation"),
-    (NO_CLAIMS, "mon.volumeClaimTemplate storage.storageClassDeviceSets"),
+    (Translated, "storage.storageClassDeviceSets.encrypted"),
     (
-        Refused("monitors are spread over nodes, not zones"),
-        "mon.stretchCluster mon.zones mon.failureDomainLabel",
+        Ignored("an OSD needs no tuning for its kind of disk"),
+        "storage.storageClassDeviceSets.tuneDeviceClass
+         storage.storageClassDeviceSets.tuneFastDeviceClass",
     ),
-    (Refused("an external cluster needs only the CSI driver, without the operator"), "external"),
+    (BY_HOST, "mon.stretchCluster.subFailureDomain"),
+    (
+        Refused("spec.mon.volumeClaimTemplate applies to all zones"),
+        "mon.zones.volumeClaimTemplate mon.stretchCluster.zones.volumeClaimTemplate",
+    ),
+    (Refused("a monitor does not move between replicated disks"), "mon.floatingMon"),
+    (
+        Ignored("it only tunes Ceph's daemons, or their warnings"),
+        "cephConfig.global.bdev_flock_retry cephConfig.global.bluefs_buffered_io
+         cephConfig.global.mon_data_avail_warn cephConfig.global.mon_max_pg_per_osd
+         cephConfig.global.mon_warn_on_pool_no_redundancy cephConfig.global.osd_memory_target
+         cephConfig.global.rgw_data_log_num_shards cephConfig.global.rgw_md_log_max_shards",
+    ),
+    (Ignored("each pool has the size of its resource"), "cephConfig.global.osd_pool_default_size"),
     (
         Refused("Ceph's settings do not apply: use `nacre config set`"),
         "cephConfig cephConfigFromSecret",
@@ -137,17 +152,17 @@ const CLUSTER: Table = &[
         "network.provider network.selectors network.addressRanges network.multiClusterService",
     ),
     (
-        Refused("only nodeAffinity and tolerations of placement.all are supported"),
-        "placement.all placement.mon placement.osd placement.prepareosd placement.cleanup
-         placement.arbiter storage.onlyApplyOSDPlacement storage.scheduleAlways",
+        Refused("placement.all and placement.osd choose the nodes of OSDs"),
+        "placement.prepareosd storage.onlyApplyOSDPlacement storage.scheduleAlways",
     ),
     (Section, "healthCheck.daemonHealth.mon healthCheck.daemonHealth healthCheck security"),
 ];
 
 const DISKS: Table = &[
     (Optional, "deviceFilter devicePathFilter"),
-    (NO_CLASSES, "config.deviceClass location"),
-    (NO_CLAIMS, "volumeClaimTemplates"),
+    (Refused("an OSD's class follows from its disk"), "config.deviceClass"),
+    (Refused("an OSD's location follows from the labels of its node"), "location"),
+    (Refused("use storageClassDeviceSets"), "volumeClaimTemplates"),
     (Refused("an OSD keeps everything on one disk"), "config.metadataDevice directories"),
     (
         Ignored("each disk gets one OSD, which lays out its own store"),
@@ -162,16 +177,15 @@ const POOL: Table = &[
         Ignored("Nacre has one Reed-Solomon code, and sizes each stripe by its data"),
         "erasureCoded.algorithm erasureCoded.stripeUnit",
     ),
-    (
-        NO_CLASSES,
-        "deviceClass crushRoot replicated.hybridStorage replicated.replicasPerFailureDomain
-         replicated.subFailureDomain",
-    ),
+    (Refused("a pool has one device class"), "replicated.hybridStorage"),
+    (BY_HOST, "replicated.subFailureDomain"),
+    (Ignored("a pool's application follows from its resource"), "application"),
     (Refused("set a pool's quota with `nacre pool set`"), "quotas"),
     (Ignored("Nacre does not compress data"), "compressionMode parameters.compression_mode"),
     (
         Ignored("the number of PGs follows the OSDs, the data and the load"),
-        "replicated.targetSizeRatio parameters.target_size_ratio parameters.bulk",
+        "replicated.targetSizeRatio parameters.target_size_ratio parameters.bulk
+         parameters.pg_num parameters.pg_autoscale_mode",
     ),
     (Ignored("the operator does not change a pool's CRUSH rule"), "enableCrushUpdates"),
     (POLLING, "statusCheck"),
@@ -191,7 +205,6 @@ const PODS: Table = &[
         Ignored("the operator spreads the pods over nodes"),
         "placement.podAntiAffinity placement.topologySpreadConstraints",
     ),
-    (Refused("the cluster's placement applies to all daemons"), "placement"),
 ];
 
 const FILESYSTEM: Table = &[
@@ -207,6 +220,8 @@ const FILESYSTEM: Table = &[
 
 const OBJECT_STORE: Table = &[
     (NO_MIRRORING, "zone metadataPool.mirroring dataPool.mirroring"),
+    (Refused("name the settings of the store's pool as dataPool"), "sharedPools"),
+    (Refused("the operator runs the gateways of its own cluster"), "gateway.externalRgwEndpoints"),
     (Optional, "gateway.port gateway.securePort gateway.sslCertificateRef"),
     (DATA_IS_KEPT, "preservePoolsOnDelete"),
     (
@@ -222,5 +237,5 @@ const OBJECT_STORE: Table = &[
 const OBJECT_STORE_USER: Table = &[
     (Ignored("an account is displayed by its name"), "displayName"),
     (Refused("set an account's quota with `nacre s3 quota`"), "quotas"),
-    (Refused("the gateway has no administration API"), "capabilities"),
+    (Ignored("the gateway has no administration API"), "capabilities"),
 ];

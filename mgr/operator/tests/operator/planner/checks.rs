@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::mem::discriminant;
 
 use anyhow::{Result, bail, ensure};
-use nacre_operator::planner::{Action, Plan, Workload, plan};
+use nacre_operator::planner::{Action, Plan, Workload, plan_with};
 use nacre_operator::report::DiskState;
 use nacre_operator::resources::Phase;
 
@@ -30,7 +30,7 @@ impl World {
     }
 
     fn round(&mut self, races_with_drain: bool) -> Result<Plan> {
-        let mut plan = plan(&self.desired, &self.observe());
+        let mut plan = plan_with(&self.desired, &self.observe(), &self.layout);
         if let Some(tamper) = self.tamper {
             tamper(self, &mut plan.actions);
         }

@@ -304,3 +304,34 @@ fn an_osd_leaves_a_silent_node_only_once_that_is_deleted() -> Result<()> {
     assert_eq!(world.history.iter().filter(|step| step.starts_with("AdoptOsd")).count(), 1);
     Ok(())
 }
+
+fn monitor_zones(world: &World) -> String {
+    let zones = world.records.monitors.values().map(|it| world.layout.zones[&it.node].as_str());
+    let mut zones = Vec::from_iter(zones);
+    zones.sort_unstable();
+    zones.concat()
+}
+
+#[test]
+fn monitors_get_a_zone_each_also_if_the_labels_come_late() -> Result<()> {
+    for mut world in [World::new(1, 5), ready(5)?] {
+        world.set_zones("aaabc");
+        world.run(100)?;
+        world.converge()?;
+        assert_eq!(monitor_zones(&world), "abc");
+    }
+    Ok(())
+}
+
+#[test]
+fn placement_keeps_monitors_and_osds_off_a_node() -> Result<()> {
+    let mut world = World::new(1, 4);
+    world.layout.no_monitors.insert("n0".into());
+    world.layout.no_osds.insert("n3".into());
+    world.run(60)?;
+    assert!(world.records.monitors.values().map(|it| &it.node).eq(["n1", "n2", "n3"]));
+    let mut osds = Vec::from_iter(world.records.osds.values().map(|it| it.node.as_str()));
+    osds.sort_unstable();
+    assert_eq!(osds, ["n0", "n1", "n2"]);
+    Ok(())
+}

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 
 use nacre_operator::planner::{
-    Action, Desired, Node, Observed, Resource, Storage, Workload, WorkloadState,
+    Action, Desired, Layout, Node, Observed, Resource, Storage, Workload, WorkloadState,
 };
 use nacre_operator::report::{Disk, DiskState, NodeReport};
 
@@ -40,6 +40,7 @@ pub struct Pod {
 #[derive(Default)]
 pub struct World {
     pub desired: Desired,
+    pub layout: Layout,
     pub image: u32,
     pub machines: BTreeMap<String, Machine>,
     pub pods: BTreeMap<Workload, Pod>,
@@ -94,6 +95,12 @@ impl World {
 
     pub fn machine(&mut self, node: &str) -> &mut Machine {
         self.machines.get_mut(node).unwrap()
+    }
+
+    /// Each letter is the zone of the node with its position.
+    pub fn set_zones(&mut self, letters: &str) {
+        let zones = letters.chars().enumerate().map(|(at, zone)| (format!("n{at}"), zone.into()));
+        self.layout.zones = zones.collect();
     }
 
     pub fn add_node(&mut self) {
