@@ -30,6 +30,8 @@ const TESTS: &[(&str, &str, Runs)] = &[
     ("guide/nfs-smb.md", "tests/ceph/file_servers.py", Runs::Numbers(&[1, 2])),
     ("guide/nfs-smb.md", "tests/ceph/file_servers.py", Runs::Numbers(&[3, 4, 5])),
     ("guide/kubernetes-volumes.md", "tests/kubernetes/life", Runs::Numbers(&[1, 2, 3, 4])),
+    ("guide/kubernetes-buckets.md", "tests/kubernetes/scenarios/buckets", Runs::Numbers(&[1, 2])),
+    ("guide/kubernetes-clouds.md", "tests/kubernetes/zones", Runs::Numbers(&[1])),
     ("guide/kubernetes-rook.md", "tests/kubernetes/rook", Runs::Numbers(&[1, 2, 3, 4, 5])),
     ("guide/kubernetes.md", "tests/kubernetes/guide", Runs::Numbers(&[1, 2, 3, 4, 5, 6, 7, 8])),
     (
@@ -92,8 +94,9 @@ const TESTS: &[(&str, &str, Runs)] = &[
     (
         "operations/kubernetes.md",
         "tests/kubernetes/guide",
-        Runs::Numbers(&[1, 2, 3, 4, 5, 6, 7, 8]),
+        Runs::Numbers(&[1, 2, 3, 4, 5, 6, 7, 9]),
     ),
+    ("operations/kubernetes.md", "tests/kubernetes/scenarios/all-monitors", Runs::Numbers(&[8])),
     ("operations/maintenance.md", "tests/cluster/manual.rs", Runs::Plain),
     ("operations/monitoring.md", "tests/metrics/run", Runs::Plain),
     ("operations/s3.md", "tests/cluster/manual.rs", Runs::Plain),
