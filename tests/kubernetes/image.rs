@@ -64,6 +64,7 @@ fn the_image_runs_what_the_daemons_need_and_is_the_same_each_time() -> anyhow::R
         "losetup --version",
         "mount --version",
         "umount --version",
+        "unshare --version",
         "fusermount3 --version",
         "wipefs --version",
         "cp --version",

@@ -38,6 +38,7 @@ const PROGRAMS: &[&str] = &[
     "sh",
     "sync",
     "umount",
+    "unshare",
     "wipefs",
     "xfs_growfs",
     "xfs_logprint",

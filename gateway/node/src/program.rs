@@ -107,7 +107,7 @@ fn missing(program: &str, error: &io::Error) -> Refusal {
         "mkfs.btrfs" | "btrfs" => "btrfs-progs",
         "mount" | "umount" | "losetup" => "mount",
         "cryptsetup" => "cryptsetup-bin",
-        "blkid" => "util-linux",
+        "blkid" | "unshare" => "util-linux",
         _ => "coreutils",
     };
     Refusal::new(

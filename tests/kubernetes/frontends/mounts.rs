@@ -109,6 +109,17 @@ async fn each_kind_is_made_once_and_grows_with_its_volume() {
 }
 
 #[tokio::test]
+async fn btrfs_is_made_beside_a_mount_whose_device_cannot_be_examined() {
+    let Some(machine) = Machine::new() else { return };
+    let (other, target) = (machine.path("other"), machine.path("btrfs"));
+    fs::create_dir(&other).unwrap();
+    run("mount", &["-t", "tmpfs", "/dev/null/unreachable", other.to_str().unwrap()]);
+    let volume = machine.volume("btrfs", None).await;
+    machine.stage(&volume.id, &target, of(FileSystem::Btrfs)).await.unwrap();
+    assert_eq!(machine.shows(&target), ["btrfs"]);
+}
+
+#[tokio::test]
 async fn a_clone_is_mounted_beside_its_source_and_fills_its_larger_volume() {
     let Some(machine) = Machine::new() else { return };
     for kind in [FileSystem::Ext4, FileSystem::Xfs] {

@@ -171,7 +171,10 @@ async fn mkfs(program: &str, features: &[(&str, &str)], node: &str) -> Result<Ou
     loop {
         let named = features.iter().flat_map(|(flag, feature)| [*flag, *feature]);
         let arguments: Vec<&str> = named.chain(["-q", "-f", "-K", node]).collect();
-        let output: Output = run(program, arguments).await?;
+        let mut output: Output = run(program, &arguments).await?;
+        if output.code != 0 && output.err.contains("cannot check mount status") {
+            output = run_without_mount_table(program, &arguments).await?;
+        }
         let said: &str = output.err.lines().next().unwrap_or_default();
         let unknown: bool = said.contains("unknown option") || said.contains("nrecognized");
         match features.iter().position(|(_, feature)| said.contains(feature)) {
@@ -179,6 +182,14 @@ async fn mkfs(program: &str, features: &[(&str, &str)], node: &str) -> Result<Ou
             _ => return Ok(output),
         }
     }
+}
+
+/// `mkfs.btrfs` examines the device of every mount, and gives up if another volume's is dead. With
+/// an empty table it still opens its device exclusively, which the kernel refuses for a mounted one.
+async fn run_without_mount_table(program: &str, arguments: &[&str]) -> Result<Output, Refusal> {
+    let script: &str = r#"mount --bind /dev/null /proc/$$/mounts && exec "$0" "$@""#;
+    let words: [&str; 6] = ["--mount", "--propagation=slave", "sh", "-c", script, program];
+    run("unshare", words.iter().chain(arguments)).await
 }
 
 /// Mends what can be mended without a person. xfs and btrfs do that when they are mounted.
