@@ -179,9 +179,9 @@ impl StorageSpec {
         };
         let selected = nodes.iter().filter(|(name, it)| it.is_allowed && self.selects_node(name));
         let mut lines = Vec::new();
-        for device in
-            self.devices.iter().filter(|it| selected.clone().all(|node| lacks(node.1, it)))
-        {
+        // Without an eligible node, no disk has been looked for.
+        let sought = self.devices.iter().filter(|_| selected.clone().next().is_some());
+        for device in sought.filter(|it| selected.clone().all(|node| lacks(node.1, it))) {
             lines.push(format!("spec.storage.devices: no node has the disk {}", device.name));
         }
         for NodeSpec { name, devices, .. } in &self.nodes {

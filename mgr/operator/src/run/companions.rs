@@ -287,6 +287,9 @@ impl Round<'_> {
                     // A name that is not valid was never created.
                     if pool.image_namespaces().await?.iter().any(|known| known == namespace) {
                         let advice = |error: OpError| {
+                            if error.code != ErrorCode::NotEmpty {
+                                return error.into();
+                            }
                             let place = format!("{}/{namespace}", pool.name());
                             anyhow!(
                                 "{error}. See `nacre image ls {place}` and `nacre image trash ls {place}`"

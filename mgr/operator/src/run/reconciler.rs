@@ -199,7 +199,9 @@ impl<'a> Reconciler<'a> {
         };
         if round.tuning.layout.external.enable {
             let is_progressing = round.reconcile_external(resources, &mut self.session).await?;
-            return Ok(self.buckets.reconcile(&round).await.unwrap_or(true) || is_progressing);
+            let warn = |error| warnings.report(format!("cannot reconcile buckets: {error:#}"));
+            let buckets = self.buckets.reconcile(&round).await;
+            return Ok(buckets.map_err(warn).unwrap_or(true) || is_progressing);
         }
         if let Err(error) = round.check_identity() {
             for cluster in resources.iter_mut().filter(|one| one.kind == Kind::Cluster) {
