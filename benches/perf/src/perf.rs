@@ -7,6 +7,7 @@ mod balancer;
 mod buckets;
 mod clones;
 mod console;
+mod counts;
 mod dashboard;
 mod delayed_disk;
 mod endpoint;
@@ -52,6 +53,8 @@ usage:
       times of `./x up`, an edit and `./x test` from empty caches, beside an earlier commit
   cargo xtask perf clones
       how long a clone of 100 GiB takes, and the first write to each of its objects
+  cargo xtask perf counts   [--seconds S] [--size 1G]
+      CPU time, system calls, packets, instructions and allocations of a block request, beside their floor
   cargo xtask perf recovery [--seconds S] [--size 1G] [--peer DIR/ceph.conf]
       how fast a member that was away, and one that is new, is filled, and how a client fares meanwhile
   cargo xtask perf qos      [--seconds S] [--size 1G] [--rounds N]
@@ -168,6 +171,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         "backup" => backup::measure(&args),
         "clones" => clones::run(&args),
         "console" => console::run(&args),
+        "counts" => counts::measure(&args),
         "dashboard" => dashboard::run(&args),
         "metrics" => metrics::run(&args),
         "qos" => qos::measure(&args),

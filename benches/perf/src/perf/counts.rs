@@ -1,0 +1,143 @@
+//! What one block request costs in Nacre and in `floor`, the least program that does the same job.
+//!
+//! `perf` counts the kernel's events at full speed. Then the servers restart under callgrind, which
+//! counts instructions and allocations. A run without duration is subtracted from each count, which
+//! removes the client's start. `$NACRE_FLOOR` names a build of `floor` to use instead of compiling one.
+
+mod tools;
+
+use super::side::{IMAGE, Load, Nacre};
+use super::{Args, number};
+use anyhow::Context as _;
+use nacre_tests::cluster::wait_for;
+use nacre_tests::tool::{self, run};
+use std::net::{Ipv4Addr, TcpStream};
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+use tools::Tool;
+
+const MARKER: &str = "NACRE_COUNTS_NAMESPACE";
+const START_TIMEOUT: Duration = Duration::from_secs(300);
+/// The first is the primary's. The namespace has no other user of them.
+const FLOOR_PORTS: [&str; 3] = ["7001", "7002", "7003"];
+
+const LOADS: [Load; 6] = [
+    Load { rw: "randread", block: 4096, depth: 1 },
+    Load { rw: "randread", block: 4096, depth: 32 },
+    Load { rw: "randwrite", block: 4096, depth: 1 },
+    Load { rw: "randwrite", block: 4096, depth: 32 },
+    Load { rw: "read", block: 1 << 20, depth: 16 },
+    Load { rw: "write", block: 1 << 20, depth: 16 },
+];
+
+/// A server that is killed when this is dropped.
+struct Server(Child);
+
+impl Server {
+    fn start(tool: Tool, folder: &Path, command: &Command) -> anyhow::Result<Server> {
+        let mut command: Command = tool.server(folder, command);
+        Ok(Server(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?))
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Prints a row for each load.
+fn count(
+    name: &str,
+    (tool, folder, seconds): (Tool, &Path, f64),
+    servers: &[Server],
+    client: impl Fn(&Load, f64) -> Command,
+) -> anyhow::Result<()> {
+    let pids: Vec<u32> = servers.iter().map(|server| server.0.id()).collect();
+    for load in &LOADS {
+        let turn = |seconds: f64| -> anyhow::Result<(f64, Vec<f64>)> {
+            let (report, counts) = tool.count(folder, &pids, &client(load, seconds))?;
+            Ok((number(&serde_json::from_str(&report)?, "/ops")?, counts))
+        };
+        // Shorter turns fill the caches, and show how long enough requests take.
+        let (wanted, mut seconds) = (if load.block < 1 << 20 { 3000.0 } else { 64.0 }, seconds);
+        let (many, all) = loop {
+            match turn(seconds)? {
+                (many, all) if many >= wanted => break (many, all),
+                (many, _) => seconds *= (1.2 * wanted / many).min(20.0),
+            }
+        };
+        let (few, start) = turn(0.0)?;
+        let each = all.iter().zip(start).map(|(all, start)| (all - start) / (many - few));
+        let cells: String = each.map(|count| format!("{count:14.1}")).collect();
+        println!("{name:6}{:30}{cells}", load.name());
+    }
+    Ok(())
+}
+
+fn count_nacre(nacre: &Nacre, run: (Tool, &Path, f64)) -> anyhow::Result<()> {
+    let mut osds: Vec<Server> = Vec::new();
+    for osd in 0..3 {
+        let mut command: Command = Command::new(tool::nacre());
+        command.args(["daemon", "osd", "--dir"]).arg(nacre.0.dir().join(format!("osd.{osd}")));
+        osds.push(Server::start(run.0, run.1, &command)?);
+    }
+    let client = |load: &Load, seconds: f64| {
+        let mut command: Command = nacre.0.command(&["image", "bench", IMAGE, "--json"]);
+        command.args([format!("--rw={}", load.rw), format!("--bs={}", load.block)]);
+        command.args([format!("--qd={}", load.depth), format!("--seconds={seconds}")]);
+        command
+    };
+    // The monitor may still show the PGs of the last start as clean, but a write needs all OSDs.
+    wait_for("a write", START_TIMEOUT, || Ok(client(&LOADS[3], 0.0).output()?.status.success()))?;
+    nacre.0.wait_clean(START_TIMEOUT)?;
+    count("Nacre", run, &osds, client)
+}
+
+fn count_floor(floor: &Path, run: (Tool, &Path, f64)) -> anyhow::Result<()> {
+    let mut servers: Vec<Server> = Vec::new();
+    for port in FLOOR_PORTS.into_iter().rev() {
+        let mut command: Command = Command::new(floor);
+        command.arg("serve").arg(run.1.join(port)).arg(port);
+        command.args(if port == FLOOR_PORTS[0] { &FLOOR_PORTS[1..] } else { &[] });
+        servers.push(Server::start(run.0, run.1, &command)?);
+        let address: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, port.parse()?);
+        wait_for("the floor to listen", START_TIMEOUT, || Ok(TcpStream::connect(address).is_ok()))?;
+    }
+    count("Floor", run, &servers, |load, seconds| {
+        let mut command: Command = Command::new(floor);
+        command.args(["bench", FLOOR_PORTS[0], load.rw]);
+        command.args([load.block.to_string(), load.depth.to_string(), seconds.to_string()]);
+        command
+    })
+}
+
+pub fn measure(args: &Args) -> anyhow::Result<()> {
+    let floor: PathBuf = match std::env::var_os("NACRE_FLOOR") {
+        Some(path) => path.into(),
+        None => crate::release::build("nacre-benches", "floor")?,
+    };
+    if std::env::var_os(MARKER).is_none() {
+        run(Command::new("unshare").args(["--net", "perf", "stat", "valgrind", "--version"]))
+            .context("'perf counts' needs root, and Debian's linux-perf and valgrind")?;
+        let mut inside: Command = Command::new("unshare");
+        inside.arg("--net").arg(std::env::current_exe()?).args(std::env::args_os().skip(1));
+        inside.env(MARKER, "1").env("NACRE_BIN", tool::nacre()).env("NACRE_FLOOR", floor);
+        return Err(inside.exec().into());
+    }
+    run(Command::new("ip").args(["link", "set", "lo", "up", "mtu", "1500"]))?;
+    let (folder, nacre) = (tempfile::tempdir()?, Nacre::up(&args.size, "4G", &args.set)?);
+    for osd in 0..3 {
+        nacre.0.dev("stop", &format!("osd.{osd}"))?;
+    }
+    for tool in [Tool::Perf, Tool::Callgrind] {
+        let titles: String = tool.titles().iter().map(|title| format!("{title:>14}")).collect();
+        println!("{:36}{titles}", "For each request");
+        count_floor(&floor, (tool, folder.path(), args.seconds))?;
+        count_nacre(&nacre, (tool, folder.path(), args.seconds))?;
+    }
+    Ok(())
+}

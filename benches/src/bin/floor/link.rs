@@ -1,0 +1,124 @@
+//! A blocking TCP stream of AES-GCM records. Sending copies each byte once, and receiving decrypts
+//! in place. The key is fixed, so this has the cost of TLS and none of its protection.
+
+use anyhow::{Result, anyhow, ensure};
+use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::ops::Range;
+
+const HEADER_BYTES: usize = 5;
+const RECORD_BYTES: usize = 16 << 10;
+const TAG_BYTES: usize = 16;
+/// About this much is moved by one system call.
+const CALL_BYTES: usize = 240 << 10;
+
+pub struct Link {
+    socket: TcpStream,
+    key: LessSafeKey,
+    output: Vec<u8>,
+    /// Where the record that is being filled begins in `output`.
+    open_record: Option<usize>,
+    input: Vec<u8>,
+    /// The parts of `input` that are decrypted and unread, and that are still encrypted.
+    plain: Range<usize>,
+    sealed: Range<usize>,
+}
+
+fn nonce() -> Nonce {
+    Nonce::assume_unique_for_key([0; 12])
+}
+
+impl Link {
+    pub fn new(socket: TcpStream) -> Result<Link> {
+        socket.set_nodelay(true)?;
+        let key = UnboundKey::new(&AES_128_GCM, &[0; 16]).map_err(|_| anyhow!("no key"))?;
+        let (key, input) = (LessSafeKey::new(key), vec![0; CALL_BYTES + 2 * RECORD_BYTES]);
+        let (output, plain, sealed) = Default::default();
+        Ok(Link { socket, key, output, open_record: None, input, plain, sealed })
+    }
+
+    pub fn write(&mut self, mut data: &[u8]) -> Result<()> {
+        while !data.is_empty() {
+            let start: usize = *self.open_record.get_or_insert_with(|| {
+                self.output.extend([0; HEADER_BYTES]);
+                self.output.len() - HEADER_BYTES
+            });
+            let room: usize = start + HEADER_BYTES + RECORD_BYTES - self.output.len();
+            let (now, later) = data.split_at(room.min(data.len()));
+            self.output.extend_from_slice(now);
+            data = later;
+            if now.len() == room && self.output.len() < CALL_BYTES {
+                self.seal()?;
+            } else if now.len() == room {
+                self.flush()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn seal(&mut self) -> Result<()> {
+        let Some(start) = self.open_record.take() else { return Ok(()) };
+        let (header, data) = self.output[start..].split_at_mut(HEADER_BYTES);
+        header[3..].copy_from_slice(&((data.len() + TAG_BYTES) as u16).to_be_bytes());
+        let tag = self.key.seal_in_place_separate_tag(nonce(), Aad::from(header), data);
+        self.output.extend_from_slice(tag.map_err(|_| anyhow!("cannot encrypt"))?.as_ref());
+        Ok(())
+    }
+
+    pub fn flush(&mut self) -> Result<()> {
+        self.seal()?;
+        self.socket.write_all(&self.output)?;
+        self.output.clear();
+        Ok(())
+    }
+
+    pub fn has_input(&self) -> bool {
+        !self.plain.is_empty() || !self.sealed.is_empty()
+    }
+
+    /// Waits until there is decrypted input. Returns false if the peer has left.
+    pub fn wait(&mut self) -> Result<bool> {
+        while self.plain.is_empty() {
+            let sealed = self.input[self.sealed.clone()].split_at_mut_checked(HEADER_BYTES);
+            if let Some((header, rest)) = sealed
+                && let bytes = usize::from(u16::from_be_bytes([header[3], header[4]]))
+                && let Some(record) = rest.get_mut(..bytes)
+            {
+                let opened = self.key.open_in_place(nonce(), Aad::from(header), record);
+                let length: usize = opened.map_err(|_| anyhow!("a record is damaged"))?.len();
+                let start: usize = self.sealed.start + HEADER_BYTES;
+                (self.plain, self.sealed.start) = (start..start + length, start + bytes);
+                continue;
+            }
+            self.input.copy_within(self.sealed.clone(), 0);
+            let kept: usize = self.sealed.len();
+            let read: usize = self.socket.read(&mut self.input[kept..])?;
+            self.sealed = 0..kept + read;
+            if read == 0 {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Passes the next `bytes` to `take`, in pieces.
+    pub fn read(&mut self, mut bytes: usize, mut take: impl FnMut(&[u8])) -> Result<()> {
+        while bytes > 0 {
+            ensure!(self.wait()?, "the peer has left");
+            let length: usize = bytes.min(self.plain.len());
+            take(&self.input[self.plain.start..][..length]);
+            self.plain.start += length;
+            bytes -= length;
+        }
+        Ok(())
+    }
+
+    pub fn read_into(&mut self, target: &mut [u8]) -> Result<()> {
+        let mut filled: usize = 0;
+        self.read(target.len(), |piece| {
+            target[filled..][..piece.len()].copy_from_slice(piece);
+            filled += piece.len();
+        })
+    }
+}
