@@ -57,7 +57,8 @@ fn count(
     client: impl Fn(&Load, f64) -> Command,
 ) -> anyhow::Result<()> {
     let pids: Vec<u32> = servers.iter().map(|server| server.0.id()).collect();
-    for load in &LOADS {
+    // Under callgrind, large writes make the OSDs miss their timeouts.
+    for load in LOADS.iter().filter(|load| load.block < 1 << 20 || matches!(tool, Tool::Perf)) {
         let turn = |seconds: f64| -> anyhow::Result<(f64, Vec<f64>)> {
             let (report, counts) = tool.count(folder, &pids, &client(load, seconds))?;
             Ok((number(&serde_json::from_str(&report)?, "/ops")?, counts))
