@@ -9,7 +9,7 @@
 //! shared between threads. A session is one connection with one peer, whose entity its certificate
 //! proves. Each side opens one stream per [`nacre_wire::Lane`] it uses and keeps it: within a
 //! session and lane, order is kept. Sending never waits and promises nothing; a lost session is
-//! reported and whoever needs an answer sends again. Large frames may take TCP ([`bulk`]).
+//! reported and whoever needs an answer sends again. A busy lane moves to TCP ([`bulk`]).
 //!
 //! **Architecture Invariant:** memory is bounded whatever peers do, and each entity has but a share
 //! of it ([`budget`]): send queues by closing the session of a peer that does not read, receiving
@@ -56,7 +56,7 @@ use nacre_wire::{Address, ErrorCode, FrameError, Lane, Message, Packet, Peer, Se
 use session::Session;
 use stats::Counters;
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::task::Poll;
@@ -98,14 +98,22 @@ pub enum MessengerEvent {
 /// Why a messenger could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
-    #[error("cannot listen on {address}: {source}")]
+    #[error("{}", socket_error(address, source))]
     Socket { address: SocketAddr, source: std::io::Error },
     #[error("the credentials of {entity} cannot be used: {reason}")]
     Credentials { entity: EntityName, reason: String },
 }
 
+/// An invalid setting is reported as such an error too, and its text needs no address.
+fn socket_error(address: &SocketAddr, source: &std::io::Error) -> String {
+    match (source.kind(), source.raw_os_error()) {
+        (std::io::ErrorKind::InvalidInput, None) => source.to_string(),
+        _ => format!("cannot listen on {address}: {source}"),
+    }
+}
+
 /// Whom a dialed session is for, without the address it was dialed at.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 enum Route {
     Osd(OsdId),
     /// The lanes that take the cluster network.
@@ -138,8 +146,8 @@ struct Inner {
     accepted: Rc<Budget>,
     counters: Counters,
     log: LogLimit,
-    sessions: RefCell<HashMap<SessionId, Rc<Session>>>,
-    routes: RefCell<HashMap<Route, SessionId>>,
+    sessions: RefCell<BTreeMap<SessionId, Rc<Session>>>,
+    routes: RefCell<BTreeMap<Route, SessionId>>,
     session_last: Cell<u64>,
     monitors: RefCell<Vec<MonAddress>>,
     /// The monitor AnyMon last had, or tries next.
@@ -155,9 +163,14 @@ struct Inner {
 impl Messenger {
     /// Opens the endpoint. Must run inside a `LocalSet` of a `current_thread` runtime.
     pub fn bind(config: MessengerConfig) -> Result<Messenger, BindError> {
-        let mode = bulk::Mode::from_env()
-            .map_err(|source| BindError::Socket { address: config.bind_address(), source })?;
-        Messenger::bind_with(config, mode)
+        let invalid = |source| BindError::Socket { address: config.bind_address(), source };
+        let mode = bulk::Mode::from_env().map_err(invalid)?;
+        let is_local_enabled: bool = bulk::is_local_enabled().map_err(invalid)?;
+        let messenger: Messenger = Messenger::bind_with(config, mode)?;
+        if is_local_enabled {
+            messenger.inner.enable_local_sockets();
+        }
+        Ok(messenger)
     }
 
     fn bind_with(config: MessengerConfig, mode: bulk::Mode) -> Result<Messenger, BindError> {
@@ -353,6 +366,7 @@ impl Inner {
             session.end(explain::CODE_OVERLOADED, "the send queue is full");
         } else {
             session.start_writer(self, lane);
+            bulk::note(self, session, lane, packet.data.bytes.len());
         }
     }
 

@@ -1,7 +1,8 @@
-//! What peers exchange to send a lane's large frames over a bulk connection (TLS over TCP).
+//! What peers exchange to move a lane to a bulk connection and back, without losing its order.
 //!
-//! The lane's QUIC stream defines the order. A [`Marker`] in it stands for a batch of ordinary
-//! frames, which the receiver reads from the bulk connection before it continues with the stream.
+//! After [`Marker::OPEN`] in the lane's QUIC stream, the receiver reads ordinary frames from the bulk
+//! connection. After [`Marker::Close`] there, it continues with the stream. Only release 0.2.0 sends
+//! batches of a stated length.
 
 use crate::frame::{Frame, FrameDecoder, FrameError, Header};
 use bytes::Bytes;
@@ -25,12 +26,15 @@ pub enum BulkError {
     Frame(#[from] FrameError),
     #[error("a bulk marker has unexpected fields")]
     Marker,
-    #[error("a bulk batch contains a marker")]
+    #[error("a bulk connection contains a misplaced marker")]
     Nested,
 }
 
 impl Marker {
-    /// The marker as it is written to the QUIC stream.
+    /// The lane continues on the bulk connection until that carries [`Marker::Close`].
+    pub const OPEN: Marker = Marker::Batch(u64::MAX);
+
+    /// The marker as it is sent.
     pub fn encode(self) -> Bytes {
         self.to_frame().encode().expect("an empty frame is within all limits")
     }

@@ -195,9 +195,9 @@ impl Layout {
         if checksum::crc32(&all) != self.body_crc {
             return Err(FrameError::BodyChecksum);
         }
-        let crcs = all.split_off(self.body_len);
-        let crcs =
-            crcs.chunks_exact(4).map(|c| u32::from_le_bytes([c[0], c[1], c[2], c[3]])).collect();
+        let crcs = all[self.body_len..].chunks_exact(4);
+        let crcs = crcs.map(|c| u32::from_le_bytes([c[0], c[1], c[2], c[3]])).collect();
+        all.truncate(self.body_len);
         Ok(Frame { header: self.header, body: all, crcs, payload })
     }
 }

@@ -19,7 +19,7 @@ use nacre_wire::{Address, Packet, Peer, SessionId};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// Marks the id that stands for both sessions with an OSD. A messenger counts its own from 1.
@@ -115,13 +115,6 @@ impl Transport {
             _ => None,
         };
         self.messenger.close_session(direct.unwrap_or(session));
-    }
-
-    pub fn try_event(&self) -> Option<MessengerEvent> {
-        match &mut *self.workers.borrow_mut() {
-            Some(workers) => workers.next(&self.messenger, &mut Context::from_waker(Waker::noop())),
-            None => self.messenger.try_event(),
-        }
     }
 
     /// Safe to cancel. It does not watch a link that `send` opens meanwhile.

@@ -1,21 +1,27 @@
-//! Bulk connections: large frames to and from OSDs travel over TCP with TLS 1.3.
+//! Bulk connections: a busy lane to an OSD or a metadata server moves from QUIC to TCP with TLS 1.3,
+//! or to a Unix socket on the same host.
 //!
-//! The kernel segments and acknowledges TCP, which costs much less CPU than QUIC's small datagrams.
-//! A bulk connection serves one lane of one session in one direction, and ends with that session.
-//! It is opened in the background ([`handshake`]), and QUIC carries everything until then. If it
-//! fails while in use, the session ends, so that its users resend, and the dialer uses only QUIC
-//! with that address for a while. [`nacre_wire::bulk`] describes how order is kept.
+//! The kernel segments and acknowledges TCP, which costs much less CPU than QUIC, for small requests
+//! too. A bulk connection serves one lane of one session in both directions, so a reply carries the
+//! ACK of its request. The session's dialer opens it in the background ([`handshake`]), and QUIC
+//! carries everything until then. If it fails, the session ends, so that its users resend, and the
+//! dialer uses only QUIC with that address for a while. [`nacre_wire::bulk`] describes how order is
+//! kept.
 
-mod buffers;
 mod handshake;
+mod keeper;
 mod link;
 mod listener;
+mod local;
 mod mode;
+mod records;
 mod sender;
+mod socket;
 
-pub(super) use link::{Link, connect_tcp};
-pub(super) use mode::Mode;
+pub(super) use link::Link;
+pub(super) use mode::{Mode, is_local_enabled};
 pub(super) use sender::Sender;
+pub(super) use socket::connect_tcp;
 
 use super::budget::Budget;
 use super::dial::Backoff;
@@ -27,14 +33,17 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::io;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 
+/// A lane is busy with one payload of this size, or with so many recent frames. Below that, a
+/// handshake costs more than it saves.
+const BUSY_BYTES: usize = 64 << 10;
+const BUSY_FRAMES: u32 = 64;
 /// Bulk connections of a process. One entity gets at most half. Further lanes stay on QUIC.
-const CONNECTIONS_MAX: usize = 512;
+const CONNECTIONS_MAX: usize = 1024;
 /// The pause after a failure doubles up to this.
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// How long a failure waits for each sign that the peer has left, in which case TCP is not at fault.
@@ -45,15 +54,15 @@ pub(super) struct Bulk {
     pub mode: Mode,
     /// The TCP port that is offered to peers. `None` without a listener.
     pub port: Cell<Option<u16>>,
-    /// An unused connection is closed after one to two periods. A failed one is not opened again
-    /// for at least one.
+    pub is_local_enabled: Cell<bool>,
+    local_address: Cell<local::LocalAddress>,
+    /// A connection is closed when its lane has not been busy for a period. A failed one is not
+    /// opened again for at least one.
     pub period: Cell<Duration>,
     pub places: Rc<Budget>,
-    /// Those of the process, except in tests. See [`buffers`].
-    pub buffers: RefCell<Arc<Semaphore>>,
     listeners: RefCell<Vec<AbortHandle>>,
-    /// Handshakes that wait for a TCP connection, by their token. Each has one of `places`.
-    offers: RefCell<HashMap<handshake::Secret, oneshot::Sender<link::Tls>>>,
+    /// Handshakes that wait for a connection, by their token. Each has one of `places`.
+    offers: RefCell<HashMap<handshake::Secret, oneshot::Sender<handshake::Connected>>>,
     paused: RefCell<Backoff>,
 }
 
@@ -64,11 +73,17 @@ impl Bulk {
             port: Cell::new(None),
             period: Cell::new(Duration::from_secs(60)),
             places: Budget::new(CONNECTIONS_MAX),
-            buffers: RefCell::new(buffers::BUFFERS.clone()),
+            is_local_enabled: Cell::new(false),
+            local_address: Cell::default(),
             listeners: RefCell::default(),
             offers: RefCell::default(),
             paused: RefCell::default(),
         }
+    }
+
+    #[cfg(test)]
+    pub fn pretend_other_namespace(&self) {
+        self.local_address.update(|address| local::LocalAddress { namespace: [1; 32], ..address });
     }
 
     pub fn stop_listening(&self) {
@@ -104,6 +119,46 @@ impl Bulk {
     }
 }
 
+/// The bulk connection of one lane of a session, and the traffic that decides about it.
+#[derive(Default)]
+pub(super) struct Slot {
+    link: RefCell<Option<Rc<Link>>>,
+    /// Recent frames in both directions.
+    frames: Cell<u32>,
+    was_busy: Cell<bool>,
+    /// A task opens or keeps the connection, or pauses after a failure.
+    is_dialed: Cell<bool>,
+}
+
+impl Slot {
+    /// Call it twice a second. A lane then stays busy with 16 frames a second.
+    pub fn forget_frames(&self) {
+        self.frames.update(|frames| frames.min(2 * BUSY_FRAMES) * 7 / 8);
+    }
+
+    pub fn link(&self) -> Option<Rc<Link>> {
+        self.link.borrow().clone()
+    }
+}
+
+/// Counts a frame that is sent or received, and opens a connection if its lane is busy.
+pub(super) fn note(inner: &Rc<Inner>, session: &Rc<Session>, lane: Lane, payload_bytes: usize) {
+    let slot: &Slot = &session.bulk[lane.index()];
+    slot.frames.update(|frames| frames.saturating_add(1));
+    if payload_bytes < BUSY_BYTES && slot.frames.get() < BUSY_FRAMES {
+        return;
+    }
+    slot.was_busy.set(true);
+    if !slot.is_dialed.get()
+        && lane != Lane::Control
+        && session.route().is_some()
+        && let Some(owner) = Owner::new(inner, session)
+    {
+        slot.is_dialed.set(true);
+        tokio::task::spawn_local(owner.open(lane));
+    }
+}
+
 /// A session that may have bulk connections.
 #[derive(Clone)]
 pub(super) struct Owner {
@@ -116,39 +171,38 @@ impl Owner {
     /// `None` if this end uses only QUIC for the session.
     pub fn new(inner: &Rc<Inner>, session: &Rc<Session>) -> Option<Owner> {
         let is_enabled = match session.route() {
-            Some(route) => {
-                matches!(route, Route::Osd(_) | Route::Replica(_)) && inner.bulk.mode != Mode::Off
-            }
+            Some(Route::Mon(_) | Route::AnyMon) => false,
+            Some(_) => inner.bulk.mode != Mode::Off,
             None => inner.bulk.port.get().is_some() || inner.cluster_endpoint.borrow().is_some(),
         };
-        let connection = session.connection().filter(|_| is_enabled)?;
+        let connection = is_enabled.then(|| session.connection())??;
         Some(Owner { inner: inner.clone(), session: session.clone(), connection })
     }
 
-    /// Accepts the peer's requests for bulk connections until the session ends.
+    pub fn is_dialer(&self) -> bool {
+        self.session.route().is_some()
+    }
+
+    fn slot(&self, lane: Lane) -> &Slot {
+        &self.session.bulk[lane.index()]
+    }
+
+    /// Accepts the dialer's requests for bulk connections until the session ends.
     ///
     /// Granting bidirectional streams is how an endpoint announces support. Release 0.1.0 grants
     /// none and opens none, so it never sees a request.
     pub async fn serve(self) {
         self.connection.set_max_concurrent_bi_streams((Lane::ALL.len() as u32).into());
         while let Ok(control) = self.connection.accept_bi().await {
-            let owner = self.clone();
-            tokio::task::spawn_local(async move {
-                if let Some(Err(error)) = owner.while_open(owner.accept(control)).await {
-                    tracing::debug!(
-                        "no bulk connection from {}: {error}",
-                        owner.session.describe()
-                    );
-                }
-            });
+            tokio::task::spawn_local(self.clone().accept(control));
         }
     }
 
-    /// Runs a transfer. Returns `None` if it failed, which ends the session, or if that has ended.
-    pub async fn transfer<T>(&self, work: impl Future<Output = io::Result<T>>) -> Option<T> {
-        match self.while_open(work).await? {
+    /// Returns `None` for an error of a bulk connection, which ends the session.
+    pub async fn checked<T>(&self, result: io::Result<T>) -> Option<T> {
+        match result {
             Ok(value) => Some(value),
-            Err(error) => self.while_open(Box::pin(self.fail(error))).await.and(None),
+            Err(error) => Box::pin(self.while_open(self.fail(error))).await.and(None),
         }
     }
 
@@ -161,7 +215,7 @@ impl Owner {
             session.refused.set(true);
             return session.end(explain::CODE_GONE, "the port is closed");
         }
-        let reason = format!("the bulk TCP connection failed: {error}");
+        let reason = format!("the bulk connection failed: {error}");
         inner.log.warn(|| format!("{}: {reason}: reconnecting with QUIC only", session.describe()));
         inner.bulk.pause(session);
         session.end(explain::CODE_BULK, &reason);

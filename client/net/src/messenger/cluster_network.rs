@@ -51,7 +51,7 @@ impl Messenger {
     }
 }
 
-pub(super) async fn reply(inner: &Inner, mut stream: SendStream) -> io::Result<()> {
+pub(super) async fn reply(inner: &Inner, stream: &mut SendStream) -> io::Result<()> {
     let own = inner.cluster_endpoint.borrow().as_ref().and_then(|it| it.local_addr().ok());
     Ok(stream.write_all(own.map(|own| own.to_string()).unwrap_or_default().as_bytes()).await?)
 }

@@ -91,7 +91,7 @@ impl MessengerConfig {
     }
 
     /// Where the socket is bound.
-    pub(super) fn bind_address(&self) -> SocketAddr {
+    pub(crate) fn bind_address(&self) -> SocketAddr {
         self.listen.unwrap_or_else(|| {
             let is_v6 = |address: &str| matches!(address.parse(), Ok(SocketAddr::V6(_)));
             if self.credentials.monitors.iter().any(|m| is_v6(&m.address)) {
@@ -132,6 +132,7 @@ impl Quic {
         let crypto = tls::client_config(&config.credentials)?;
         let mut bulk_client = crypto.clone();
         bulk_client.alpn_protocols = vec![BULK_ALPN.to_vec()];
+        bulk_client.enable_secret_extraction = true;
         let crypto = Arc::new(QuicClientConfig::try_from(crypto).map_err(|e| e.to_string())?);
         let mut client_near = ClientConfig::new(crypto.clone());
         client_near.transport_config(near.clone());
@@ -141,6 +142,7 @@ impl Quic {
         let crypto = tls::server_config(&config.credentials)?;
         let mut bulk_server = crypto.clone();
         bulk_server.alpn_protocols = vec![BULK_ALPN.to_vec()];
+        bulk_server.enable_secret_extraction = true;
         let crypto = Arc::new(QuicServerConfig::try_from(crypto).map_err(|e| e.to_string())?);
         let mut server_far = ServerConfig::with_crypto(crypto);
         server_far.max_incoming(config.handshakes_max);

@@ -37,6 +37,10 @@ impl Lane {
         let state = &mut *self.state.borrow_mut();
         let payload = &packet.data.bytes;
         let gathered = if payload.len() <= GATHER_BYTES_MAX { payload.len() } else { 0 };
+        if state.bytes == 0 {
+            // The start of the buffer is still in the CPU's cache.
+            let _ = state.tail.try_reclaim(BUFFER_BYTES);
+        }
         if state.tail.capacity() - state.tail.len() < HEAD_BYTES + gathered {
             // The next buffer; growing this one would copy what it holds.
             if !state.tail.is_empty() {

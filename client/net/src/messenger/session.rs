@@ -14,6 +14,7 @@ use nacre_wire::{FrameError, Lane as LaneName, Packet, Peer, SessionId};
 use quinn::{Connection, RecvStream};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::task::Poll;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
@@ -44,8 +45,7 @@ pub(super) struct Session {
     pub path: Cell<super::path::Path>,
     /// When the peer's certificate expires, once it was read.
     pub peer_end: Cell<Option<i64>>,
-    /// For each lane, the bulk connection on which the peer sends, while it is not being read.
-    pub bulk_incoming: [Cell<Option<Box<bulk::Link>>>; LaneName::ALL.len()],
+    pub bulk: [bulk::Slot; LaneName::ALL.len()],
 }
 
 impl Session {
@@ -70,7 +70,7 @@ impl Session {
             heard: Cell::new((0, 0)),
             path: Cell::default(),
             peer_end: Cell::new(None),
-            bulk_incoming: Default::default(),
+            bulk: Default::default(),
         }
     }
 
@@ -197,25 +197,16 @@ async fn write_lane(
     let Ok(mut stream) = connection.open_uni().await else { return };
     // Control is 0, everything else waits behind it.
     let _ = stream.set_priority(-(lane.index() as i32));
-    let mut batch = vec![stream::preamble(lane)];
-    if session.lanes[lane.index()].is_empty() && stream.write_all_chunks(&mut batch).await.is_err()
-    {
+    if stream.write_chunk(stream::preamble(lane)).await.is_err() {
         return;
     }
-    batch.retain(|chunk| !chunk.is_empty());
-    // The first batch, which may contain the preamble, precedes any bulk connection.
-    let mut sender = bulk::Sender::new(owner, lane, stream);
+    let (mut sender, mut batch) = (bulk::Sender::new(owner, lane, stream), Vec::new());
     loop {
-        let take = std::future::poll_fn(|cx| session.lanes[lane.index()].poll_take(cx, &mut batch));
-        let taken = tokio::select! {
-            biased;
-            () = sender.until_unused() => {
-                sender.close_bulk().await;
-                continue;
-            }
-            taken = take => taken,
-        };
-        let Some(bytes) = taken else { break };
+        let taken = std::future::poll_fn(|cx| match sender.must_leave() {
+            true => Poll::Ready(Some(0)),
+            false => session.lanes[lane.index()].poll_take(cx, &mut batch),
+        });
+        let Some(bytes) = taken.await else { break };
         if sender.write(&mut batch).await.is_none() {
             return;
         }
@@ -249,7 +240,7 @@ pub(super) async fn serve(
             session.start_writer(&inner, lane);
         }
     }
-    if let Some(owner) = bulk::Owner::new(&inner, &session) {
+    if let Some(owner) = bulk::Owner::new(&inner, &session).filter(|owner| !owner.is_dialer()) {
         tokio::task::spawn_local(owner.serve());
     }
     let mut readers: Vec<JoinHandle<()>> = Vec::new();
@@ -275,7 +266,6 @@ pub(super) async fn serve(
     session.ended.borrow_mut().get_or_insert_with(|| (explain::CODE_NORMAL, String::new()));
     inner.forget_route(&session);
     inner.bulk.on_closed(&session, &error);
-    session.bulk_incoming.iter().for_each(|link| link.set(None));
     if session.route() == Some(&Route::AnyMon) {
         inner.monitor_at.set(inner.monitor_at.get().wrapping_add(1));
     }

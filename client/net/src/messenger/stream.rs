@@ -9,13 +9,12 @@ use super::session::Session;
 use super::{Inner, MessengerEvent, bulk, explain};
 use bytes::{Buf as _, Bytes};
 use nacre_types::{ClientId, EntityKind, Epoch, RequestId};
-use nacre_wire::bulk::{BatchDecoder, BulkError, Marker};
+use nacre_wire::bulk::{BulkError, Marker};
 use nacre_wire::frame::{Frame, FrameDecoder};
 use nacre_wire::messages::Refused;
 use nacre_wire::packet::PacketError;
 use nacre_wire::{ErrorCode, Lane, Message, Packet, Peer};
 use quinn::{Connection, ReadError, RecvStream};
-use std::io;
 use std::rc::Rc;
 
 const PREAMBLE_BYTES: usize = 4;
@@ -100,7 +99,7 @@ async fn frames(
     let is_daemon = matches!(peer.entity.kind(), EntityKind::Mon | EntityKind::Osd);
     let (urgent, who) = (lane == Lane::Control && is_daemon, peer.entity.tag());
     let mut decoder = FrameDecoder::new();
-    let mut reader = Reader { inner, session, connection, peer, who, urgent, begun: None };
+    let mut reader = Reader { inner, session, connection, peer, lane, who, urgent, begun: None };
     let mut chunks: [Bytes; CHUNKS] = std::array::from_fn(|_| Bytes::new());
     loop {
         std::future::poll_fn(|cx| inner.inbox.poll_room(cx, who, urgent)).await;
@@ -112,8 +111,8 @@ async fn frames(
         }
         while let Some(frame) = decoder.next_frame().map_err(|e| End::Broken(e.to_string()))? {
             match Marker::from_frame(&frame)? {
-                None => deliver(inner, session, peer, frame, who, urgent)?,
-                Some(marker) => Box::pin(reader.follow(marker, lane)).await?,
+                None => deliver(&reader, frame)?,
+                Some(marker) => Box::pin(reader.follow(marker)).await?,
             }
         }
         reader.reserve(decoder.announced_bytes()).await?;
@@ -126,6 +125,7 @@ struct Reader<'a> {
     session: &'a Rc<Session>,
     connection: &'a Connection,
     peer: &'a Peer,
+    lane: Lane,
     who: u64,
     urgent: bool,
     begun: Option<Held>,
@@ -144,53 +144,47 @@ impl Reader<'_> {
         Ok(())
     }
 
-    async fn follow(&mut self, marker: Marker, lane: Lane) -> Result<(), End> {
-        let slot = &self.session.bulk_incoming[lane.index()];
-        match (marker, bulk::Owner::new(self.inner, self.session).zip(slot.take())) {
-            (Marker::Close, _) => Ok(()),
-            (Marker::Batch(bytes), Some((owner, mut link))) => {
-                owner.transfer(self.read_batch(&mut link, bytes)).await.ok_or(End::Quiet)??;
-                slot.set(Some(link));
-                Ok(())
-            }
-            _ if self.session.has_ended() => Err(End::Quiet),
-            _ => Err(End::Broken("a bulk marker arrived without a bulk connection".into())),
-        }
-    }
-
-    /// The outer error is that of the connection, the inner one that of its contents.
-    async fn read_batch(
-        &mut self,
-        link: &mut bulk::Link,
-        bytes: u64,
-    ) -> io::Result<Result<(), End>> {
-        let mut batch = BatchDecoder::new(bytes);
-        while !batch.is_complete() {
+    /// Reads the lane from its bulk connection, until a marker there leads back to the stream.
+    async fn follow(&mut self, marker: Marker) -> Result<(), End> {
+        let link = self.session.bulk[self.lane.index()].link().filter(|_| marker == Marker::OPEN);
+        let link = link.filter(|link| !link.is_followed.replace(true));
+        let Some((owner, link)) = bulk::Owner::new(self.inner, self.session).zip(link) else {
+            return Err(match self.connection.close_reason() {
+                Some(_) => End::Quiet,
+                None => End::Broken("a bulk marker arrived without a bulk connection".into()),
+            });
+        };
+        let (mut decoder, mut turn_start) = (FrameDecoder::new(), 0);
+        while !self.session.has_ended() {
             std::future::poll_fn(|cx| self.inner.inbox.poll_room(cx, self.who, self.urgent)).await;
-            link.read(&mut batch, self.connection, self.inner.config.keep_alive).await?;
-            if let Err(end) = self.deliver_from(&mut batch).await {
-                return Ok(Err(end));
+            let read = link.readable(&mut turn_start).await.and_then(|()| {
+                link.read(&mut decoder, |decoder, bytes| self.deliver_from(decoder, bytes))
+            });
+            if owner.checked(read).await.ok_or(End::Quiet)?? {
+                link.close();
+                return Ok(());
             }
+            self.reserve(decoder.announced_bytes()).await?;
         }
-        Ok(Ok(()))
+        Err(End::Quiet)
     }
 
-    async fn deliver_from(&mut self, batch: &mut BatchDecoder) -> Result<(), End> {
-        while let Some(frame) = batch.next_frame()? {
-            deliver(self.inner, self.session, self.peer, frame, self.who, self.urgent)?;
+    /// Returns whether the peer has left the bulk connection.
+    fn deliver_from(&self, decoder: &mut FrameDecoder, mut bytes: &[u8]) -> Result<bool, End> {
+        while let Some(frame) = decoder.decode(&mut bytes).map_err(BulkError::Frame)? {
+            match Marker::from_frame(&frame)? {
+                None => deliver(self, frame)?,
+                Some(Marker::Close) if bytes.is_empty() => return Ok(true),
+                Some(_) => return Err(BulkError::Nested.into()),
+            }
         }
-        self.reserve(batch.announced_bytes()).await
+        Ok(false)
     }
 }
 
-fn deliver(
-    inner: &Rc<Inner>,
-    session: &Rc<Session>,
-    peer: &Peer,
-    frame: Frame,
-    who: u64,
-    urgent: bool,
-) -> Result<(), End> {
+fn deliver(reader: &Reader<'_>, frame: Frame) -> Result<(), End> {
+    let &Reader { inner, session, peer, lane, who, urgent, .. } = reader;
+    bulk::note(inner, session, lane, frame.payload.len());
     inner.counters.frames_received.add(1);
     inner.counters.bytes_received.add((frame.body.len() + frame.payload.len()) as u64);
     let header = frame.header;
@@ -204,10 +198,9 @@ fn deliver(
     // Nothing is decoded for those who may not send it: some messages take a hundred times their
     // bytes.
     let own = inner.config.credentials.entity.kind();
-    let name = Message::KINDS.iter().find(|(kind, _)| *kind == header.kind).map(|(_, name)| name);
-    if let Some(name) = name
-        && inner.config.senders_checked
+    if inner.config.senders_checked
         && !Message::senders(header.kind, own).contains(&peer.entity.kind())
+        && let Some((_, name)) = Message::KINDS.iter().find(|(kind, _)| *kind == header.kind)
     {
         // Two that refuse each other's refusals would never end.
         if *name == "Refused" {

@@ -1,7 +1,7 @@
 //! Sessions over TCP, where UDP is blocked.
 //!
 //! A tunnel is a TCP connection to the daemon's port that carries the datagrams of one QUIC
-//! connection. So it has the same TLS handshake, lanes and limits, and large frames still take bulk
+//! connection. So it has the same TLS handshake, lanes and limits, and busy lanes still take bulk
 //! connections.
 
 mod socket;

@@ -64,6 +64,7 @@ fn look(inner: &Rc<Inner>) {
     inner.source_ports.borrow_mut().close_unused();
     for session in inner.sessions.borrow().values() {
         let Some(connection) = session.connection() else { continue };
+        session.bulk.iter().for_each(super::bulk::Slot::forget_frames);
         let stats = connection.stats();
         let (datagrams, path) = (stats.udp_rx.datagrams, session.path.get().look(&stats));
         session.path.set(path);

@@ -130,53 +130,91 @@ impl FrameDecoder {
                     return Ok(Some(frame));
                 }
             }
-            let wanted = self.layout.map_or(HEADER_BYTES, |layout| layout.gathered_len());
-            let taken = (wanted - self.buffer.len()).min(chunk.len());
-            if self.buffer.capacity() < self.buffer.len() + taken {
-                let here = self.buffer.len();
-                self.buffer.reserve(room(here + taken, wanted) - here);
+            let mut chunk: Bytes = std::mem::take(chunk);
+            let mut rest: &[u8] = &chunk;
+            let frame: Option<Frame> = self.gather(&mut rest)?;
+            chunk.advance(chunk.len() - rest.len());
+            match chunk.is_empty() {
+                true => drop(self.chunks.pop_front()),
+                false => self.chunks[0] = chunk,
             }
-            self.buffer.extend_from_slice(&chunk[..taken]);
-            chunk.advance(taken);
-            let payload = self
-                .layout
-                .filter(|layout| layout.has_large_payload() && self.buffer.len() == wanted);
-            if let Some(layout) = payload {
-                let taken = (layout.payload_len - self.payload.len()).min(chunk.len());
-                self.payload.extend(&chunk[..taken], layout.payload_len);
-                chunk.advance(taken);
-            }
-            if chunk.is_empty() {
-                self.chunks.pop_front();
-            }
-            if self.buffer.len() < wanted
-                || payload.is_some_and(|layout| self.payload.len() < layout.payload_len)
-            {
-                continue;
-            }
-            match self.layout {
-                None => {
-                    let Some(head) = self.buffer.first_chunk::<HEADER_BYTES>() else {
-                        return Ok(None);
-                    };
-                    let layout = parse_header(head)?;
-                    self.buffer.clear();
-                    if layout.total() == 0 {
-                        return layout.frame(Bytes::new(), None).map(Some);
-                    }
-                    self.layout = Some(layout);
-                }
-                Some(layout) => {
-                    self.layout = None;
-                    let gathered = std::mem::take(&mut self.buffer).freeze();
-                    let payload = layout
-                        .has_large_payload()
-                        .then(|| std::mem::take(&mut self.payload).freeze());
-                    return layout.frame(gathered, payload).map(Some);
-                }
+            if frame.is_some() {
+                return Ok(frame);
             }
         }
         Ok(None)
+    }
+
+    /// Takes bytes from `input` until a frame is complete, and copies them once. This replaces both
+    /// feeding and [`FrameDecoder::next_frame`], for a caller that reuses its buffer.
+    pub fn decode(&mut self, input: &mut &[u8]) -> Result<Option<Frame>, FrameError> {
+        if self.buffer.is_empty()
+            && self.layout.is_none()
+            && let Some((head, rest)) = input.split_first_chunk::<HEADER_BYTES>()
+            && let layout = parse_header(head)?
+            && !layout.has_large_payload()
+            && let Some((all, rest)) = rest.split_at_checked(layout.total())
+        {
+            *input = rest;
+            let (checked, payload) = all.split_at(layout.checked_len());
+            let payload: Bytes = Bytes::copy_from_slice(payload);
+            return layout.frame(Bytes::copy_from_slice(checked), Some(payload)).map(Some);
+        }
+        while !input.is_empty() {
+            if let Some(frame) = self.gather(input)? {
+                return Ok(Some(frame));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The buffer of a large payload that is arriving, and how many of its next bytes the caller may
+    /// append there instead of passing them to [`FrameDecoder::decode`]. That excludes the last
+    /// byte, and fits the buffer's capacity.
+    pub fn payload_room(&mut self) -> Option<(&mut Vec<u8>, usize)> {
+        let (layout, arrived) = (self.layout?, self.payload.len());
+        let padded: &mut Vec<u8> = &mut self.payload.padded;
+        let missing: usize = layout.payload_len.checked_sub(arrived + 1).filter(|_| arrived > 0)?;
+        let room: usize = missing.min(padded.capacity() - padded.len());
+        Some((padded, room))
+    }
+
+    /// Takes the rest of the current header or frame from `input`, as far as it is there.
+    fn gather(&mut self, input: &mut &[u8]) -> Result<Option<Frame>, FrameError> {
+        let wanted = self.layout.map_or(HEADER_BYTES, |layout| layout.gathered_len());
+        let taken = (wanted - self.buffer.len()).min(input.len());
+        if self.buffer.capacity() < self.buffer.len() + taken {
+            let here = self.buffer.len();
+            self.buffer.reserve(room(here + taken, wanted) - here);
+        }
+        self.buffer.extend_from_slice(&input[..taken]);
+        input.advance(taken);
+        if self.buffer.len() < wanted {
+            return Ok(None);
+        }
+        let Some(layout) = self.layout else {
+            let Some(head) = self.buffer.first_chunk::<HEADER_BYTES>() else { return Ok(None) };
+            let layout = parse_header(head)?;
+            self.buffer.clear();
+            if layout.total() == 0 {
+                return layout.frame(Bytes::new(), None).map(Some);
+            }
+            self.layout = Some(layout);
+            return Ok(None);
+        };
+        if layout.has_large_payload() {
+            let taken = (layout.payload_len - self.payload.len()).min(input.len());
+            self.payload.extend(&input[..taken], layout.payload_len);
+            input.advance(taken);
+            if self.payload.len() < layout.payload_len {
+                return Ok(None);
+            }
+        }
+        self.layout = None;
+        let gathered = std::mem::take(&mut self.buffer).freeze();
+        let payload =
+            layout.has_large_payload().then(|| std::mem::take(&mut self.payload).freeze());
+        layout.frame(gathered, payload).map(Some)
     }
 
     /// Length of the frame of which a part has arrived; 0 between frames.

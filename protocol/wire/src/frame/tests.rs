@@ -89,6 +89,36 @@ fn a_large_payload_is_aligned() {
 }
 
 #[test]
+fn a_reused_buffer_is_decoded_and_a_large_payload_can_be_received_in_place() {
+    let sized = |size: usize| {
+        let payload: Vec<u8> = (0..size).map(|at| (at / 4093 + at) as u8).collect();
+        Frame { payload: payload.into(), ..frame() }
+    };
+    let frames = [0, 4096, 1 << 20, 7, 32 << 10, 40_000, 0].map(sized);
+    let stream: Vec<u8> = frames.iter().flat_map(|frame| frame.encode().unwrap()).collect();
+    for step in [1, 63, 5000, 64 << 10, stream.len()] {
+        let (mut decoder, mut rest, mut got) = (FrameDecoder::new(), &stream[..], Vec::new());
+        let mut in_place = 0;
+        while !rest.is_empty() {
+            if let Some((payload, room @ 1..)) = decoder.payload_room() {
+                let (start, length) = (payload.as_ptr(), room.min(step));
+                payload.extend_from_slice(rest.split_off(..length).unwrap());
+                assert_eq!(payload.as_ptr(), start);
+                in_place += length;
+                continue;
+            }
+            let mut chunk = rest.split_off(..step.min(rest.len())).unwrap();
+            got.extend(std::iter::from_fn(|| decoder.decode(&mut chunk).unwrap()));
+            assert!(chunk.is_empty());
+        }
+        decoder.finish().unwrap();
+        assert!(got == frames);
+        assert!(in_place > 900_000 || step == stream.len(), "{in_place}");
+        assert!((got[2].payload.as_ptr() as usize).is_multiple_of(checksum::BLOCK));
+    }
+}
+
+#[test]
 fn an_announced_payload_reserves_little() {
     let header = Header { kind: 1, ..Header::default() };
     let mut head = BytesMut::new();

@@ -1,134 +1,223 @@
 //! Opens a bulk connection and binds it to its session.
 //!
 //! ```text
-//! 1  QUIC  sender   -> receiver  version (1 byte) and lane (1), on a new bidirectional stream
-//! 2  QUIC  OSD      -> dialer    TCP port (2, little-endian) and a single-use token (32)
-//! 3  TCP   dialer   -> OSD       TLS handshake with both certificates, then the token
-//! 4  TCP   sender   -> receiver  32 KiB of padding: the path must carry full-size segments
-//! 5  QUIC  receiver -> sender    keying material exported from the TLS connection (32)
+//! 1  QUIC  dialer -> daemon  version (1 byte) and lane (1), on a new bidirectional stream
+//! 2  QUIC  daemon -> dialer  TCP port (2, little-endian), a single-use token (32), and the
+//!                            namespace (32) and name (32) of its Unix socket
+//! 3  TCP   dialer -> daemon  TLS handshake with both certificates, then the token
+//! 4  TCP   both ways         32 KiB of padding: the path must carry full-size segments
+//! 5  QUIC  daemon -> dialer  keying material exported from the TLS connection (32)
+//! 6  QUIC  dialer -> daemon  the same value, if it is the dialer's too
 //! ```
 //!
-//! The session's dialer also dials TCP, to the same IP address, whichever end is the sender. Step 5
-//! proves that both ends of the session share one TLS connection (RFC 8446, section 7.5). Either end
-//! declines by closing the stream. No failure here affects the session.
+//! TCP goes to the session's IP address. Step 5 proves that both ends of the session share one TLS
+//! connection (RFC 8446, section 7.5). On a [`local`] socket, step 3 is the token alone, there is no
+//! step 4, and the value is zeroes. Either end declines by closing the stream, which does not affect
+//! the session. An end starts to send when the peer's [`keeper`](super::keeper) has reported.
 
-use super::Owner;
-use super::link::{self, Control, Link, Place, Tls};
+use super::keeper::Control;
+use super::link::{Cipher, Link};
+use super::local::{self, LocalAddress};
+use super::records::Keys;
+use super::socket::{self, Place, Socket};
+use super::{Owner, Slot};
 use crate::messenger::cluster_network;
 use crate::tls::CertificateInfo;
 use nacre_wire::Lane;
 use std::io::{self, Error};
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsStream;
 
 /// The limit for step 3. The whole handshake gets twice as long.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
-const VERSION: u8 = 1;
+/// Release 0.2.0 has version 1. Each declines the other's requests.
+const VERSION: u8 = 2;
 const PADDING_BYTES: usize = 32 << 10;
 const EXPORTER_LABEL: &[u8] = b"EXPORTER-nacre-bulk";
 
 pub(super) type Secret = [u8; 32];
 
+/// A connection after step 3.
+pub(super) enum Connected {
+    Tls(Box<TlsStream<TcpStream>>),
+    Local(UnixStream),
+}
+
 impl Owner {
-    /// The sender's side. Waits until the session ends if the peer has no bulk connections.
-    pub(super) async fn request(&self, lane: Lane) -> io::Result<Box<Link>> {
-        let mut control = self.connection.open_bi().await?;
+    /// The dialer's side: opens a connection and keeps it. After a failure it waits for a period.
+    pub(super) async fn open(self, lane: Lane) {
+        let slot: &Slot = self.slot(lane);
+        match self.while_open(self.request(lane)).await {
+            Some(Ok((link, control))) => self.keep(slot, link, control).await,
+            Some(Err(error)) => {
+                tracing::debug!("no bulk connection to {}: {error}", self.session.describe());
+                self.while_open(sleep(self.inner.bulk.period.get())).await;
+            }
+            None => {}
+        }
+        slot.is_dialed.set(false);
+    }
+
+    /// Waits until the session ends if the peer has no bulk connections.
+    async fn request(&self, lane: Lane) -> io::Result<(Rc<Link>, Control)> {
+        if self.inner.bulk.is_paused(self.session.address()) {
+            return Err(Error::other("an earlier bulk connection failed"));
+        }
+        let mut control: Control = self.connection.open_bi().await?;
         let steps = async {
+            let place: Place = self.place()?;
             control.0.write_all(&[VERSION, lane.index() as u8]).await?;
-            let mut link = self.connect(control).await?;
-            link.write(&mut [vec![0; PADDING_BYTES].into()]).await?;
-            if read_secret(&mut link.control).await? != channel_binding(&link.tls)? {
-                return Err(Error::other("the TLS connection does not end at the session's peer"));
-            }
-            Ok(link)
+            let connected: Connected = self.follow_offer(&mut control).await?;
+            let (link, binding) = self.establish(connected, place).await?;
+            expect(&mut control, binding).await?;
+            control.0.write_all(&binding).await?;
+            Ok((link, control))
         };
         timeout(2 * TIMEOUT, steps).await?
     }
 
-    /// The receiver's side. Leaves the connection in the session, for the lane's reader.
-    pub(super) async fn accept(&self, mut control: Control) -> io::Result<()> {
+    /// The daemon's side: answers a request, and keeps the connection.
+    pub(super) async fn accept(self, mut control: Control) {
         let steps = async {
-            let version = control.1.read_u8().await?;
-            let lane = usize::from(control.1.read_u8().await?);
+            let version: u8 = control.1.read_u8().await?;
+            let lane: usize = control.1.read_u8().await?.into();
             if version == cluster_network::ADDRESS_REQUEST {
-                return cluster_network::reply(&self.inner, control.0).await;
+                return cluster_network::reply(&self.inner, &mut control.0).await.map(|()| None);
             }
-            if version != VERSION || Lane::ALL.get(lane).is_none_or(|&lane| lane == Lane::Control) {
+            let Some(&lane) = Lane::ALL.get(lane).filter(|_| version == VERSION && lane > 0) else {
                 return Err(Error::other(format!("version {version}, lane {lane} is unsupported")));
-            }
-            let mut link = self.connect(control).await?;
-            link.tls.read_exact(&mut vec![0; PADDING_BYTES]).await?;
-            link.control.0.write_all(&channel_binding(&link.tls)?).await?;
-            self.session.bulk_incoming[lane].set(Some(link));
-            Ok(())
+            };
+            let place: Place = self.place()?;
+            let connected: Connected = self.offer(&mut control).await?;
+            let (link, binding) = self.establish(connected, place).await?;
+            control.0.write_all(&binding).await?;
+            expect(&mut control, binding).await.map(|()| Some((lane, link)))
         };
-        timeout(2 * TIMEOUT, steps).await?
+        let result = self.while_open(async { timeout(2 * TIMEOUT, steps).await? }).await;
+        match result {
+            Some(Ok(Some((lane, link)))) => self.keep(self.slot(lane), link, control).await,
+            Some(Err(error)) => {
+                tracing::debug!("no bulk connection from {}: {error}", self.session.describe());
+            }
+            Some(Ok(None)) | None => {}
+        }
     }
 
-    /// Steps 2 and 3.
-    async fn connect(&self, mut control: Control) -> io::Result<Box<Link>> {
+    fn place(&self) -> io::Result<Place> {
         let peer = self.session.peer().ok_or(io::ErrorKind::NotConnected)?;
-        let place = Place::take(&self.inner.bulk.places, peer.tag());
-        let place = place.ok_or_else(|| Error::other("too many bulk connections"))?;
-        let tls = match self.session.route() {
-            Some(_) => self.follow_offer(&mut control).await?,
-            None => self.offer(&mut control).await?,
+        Place::take(&self.inner.bulk.places, peer.tag())
+            .ok_or_else(|| Error::other("too many bulk connections"))
+    }
+
+    /// Checks the peer's certificate and performs step 4. Returns the value for step 5.
+    async fn establish(
+        &self,
+        connected: Connected,
+        place: Place,
+    ) -> io::Result<(Rc<Link>, Secret)> {
+        let mut tls: TlsStream<TcpStream> = match connected {
+            Connected::Tls(tls) => *tls,
+            Connected::Local(stream) => {
+                local::prepare(&stream);
+                let link = Link::new(Socket::new(stream.into_std()?.into())?, None, place);
+                return Ok((Rc::new(link), Secret::default()));
+            }
         };
         let certificate = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let info = certificate.and_then(|der| CertificateInfo::from_der(der).ok());
-        if info.is_none_or(|info| info.entity != peer) {
-            return Err(Error::other(format!("the TLS certificate is not that of {peer}")));
+        if info.is_none_or(|info| Some(info.entity) != self.session.peer()) {
+            return Err(Error::other("the TLS certificate is not that of the session's peer"));
         }
-        Ok(Link::new(tls, control, place))
+        let mut padding: Vec<u8> = vec![0; PADDING_BYTES];
+        if !self.is_dialer() {
+            tls.read_exact(&mut padding).await?;
+        }
+        tls.write_all(&padding).await?;
+        tls.flush().await?;
+        if self.is_dialer() {
+            tls.read_exact(&mut padding).await?;
+        }
+        // Neither end sends more before step 5, so rustls has read nothing ahead.
+        let (stream, tls) = match tls {
+            TlsStream::Client(tls) => either(tls.into_inner()),
+            TlsStream::Server(tls) => either(tls.into_inner()),
+        };
+        let binding = tls.export_keying_material(Secret::default(), EXPORTER_LABEL, None);
+        let secrets = tls.dangerous_extract_secrets().map_err(Error::other)?;
+        let (sending, receiving) = (Keys::new(secrets.tx)?, Keys::new(secrets.rx)?);
+        let cipher = Cipher { sending, receiving, incomplete: Vec::new() };
+        let link = Link::new(Socket::new(stream.into_std()?.into())?, Some(cipher), place);
+        Ok((Rc::new(link), binding.map_err(Error::other)?))
     }
 
-    async fn offer(&self, control: &mut Control) -> io::Result<Tls> {
+    async fn offer(&self, control: &mut Control) -> io::Result<Connected> {
         let bulk = &self.inner.bulk;
-        let port = bulk.port.get().ok_or(io::ErrorKind::Unsupported)?;
-        let random = ring::rand::generate(&ring::rand::SystemRandom::new());
-        let token: Secret = random.map_err(|_| Error::other("no random numbers"))?.expose();
+        let port: u16 = bulk.port.get().ok_or(io::ErrorKind::Unsupported)?;
+        let (token, LocalAddress { namespace, name }) = (random()?, bulk.local_address.get());
         let (offer, connected) = oneshot::channel();
         bulk.offers.borrow_mut().retain(|_, offer| !offer.is_closed());
         bulk.offers.borrow_mut().insert(token, offer);
-        control.0.write_all(&[&port.to_le_bytes()[..], &token].concat()).await?;
+        control.0.write_all(&[&port.to_le_bytes()[..], &token, &namespace, &name].concat()).await?;
         tokio::select! {
-            tls = connected => tls.map_err(Error::other),
+            connected = connected => connected.map_err(Error::other),
             _ = control.0.stopped() => Err(Error::other("the peer declined")),
         }
     }
 
-    async fn follow_offer(&self, control: &mut Control) -> io::Result<Tls> {
-        if self.inner.bulk.is_paused(self.session.address()) {
-            return Err(Error::other("an earlier bulk connection failed"));
-        }
-        let mut target = self.connection.remote_address();
+    async fn follow_offer(&self, control: &mut Control) -> io::Result<Connected> {
+        let mut target: SocketAddr = self.connection.remote_address();
         target.set_ip(target.ip().to_canonical());
         target.set_port(control.1.read_u16_le().await?);
-        let token = read_secret(control).await?;
+        let token: Secret = read_secret(control).await?;
+        let (namespace, name) = (read_secret(control).await?, read_secret(control).await?);
+        if self.inner.bulk.is_local_enabled.get()
+            && let Some(mut stream) = (LocalAddress { namespace, name }).connect().await
+        {
+            return stream.write_all(&token).await.map(|()| Connected::Local(stream));
+        }
         let dialed = timeout(TIMEOUT, self.dial(target, token)).await;
         dialed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).inspect_err(|error| {
             self.inner.bulk.pause(&self.session);
             tracing::info!(
-                "cannot connect to {} at TCP {target}: {error}. Large transfers use QUIC, which \
-                 needs more CPU: check the firewall",
+                "cannot connect to {} at TCP {target}: {error}. Requests use QUIC, which needs \
+                 more CPU: check the firewall",
                 self.session.describe()
             );
         })
     }
 
-    async fn dial(&self, target: SocketAddr, token: Secret) -> io::Result<Tls> {
+    async fn dial(&self, target: SocketAddr, token: Secret) -> io::Result<Connected> {
         let cluster = self.inner.cluster_endpoint.borrow().clone();
         let from = cluster.filter(|_| self.session.is_on_cluster_network.get());
         let own = from.as_ref().unwrap_or(&self.inner.endpoint).local_addr()?;
-        let stream = link::prepare(link::connect_tcp(own, target).await?, &self.inner.bulk)?;
+        let stream = socket::prepare(socket::connect_tcp(own, target).await?)?;
         let connector = self.inner.quic.borrow().bulk_connector.clone();
         let mut tls = connector.connect(target.ip().into(), stream).await?;
         tls.write_all(&token).await?;
         tls.flush().await?;
-        Ok(tls.into())
+        Ok(Connected::Tls(Box::new(tls.into())))
+    }
+}
+
+fn either(parts: (TcpStream, impl Into<rustls::Connection>)) -> (TcpStream, rustls::Connection) {
+    (parts.0, parts.1.into())
+}
+
+pub(super) fn random() -> io::Result<Secret> {
+    let random = ring::rand::generate(&ring::rand::SystemRandom::new());
+    Ok(random.map_err(|_| Error::other("no random numbers"))?.expose())
+}
+
+async fn expect(control: &mut Control, binding: Secret) -> io::Result<()> {
+    match read_secret(control).await? == binding {
+        true => Ok(()),
+        false => Err(Error::other("the connection does not end at the session's peer")),
     }
 }
 
@@ -136,13 +225,4 @@ async fn read_secret(control: &mut Control) -> io::Result<Secret> {
     let mut secret = Secret::default();
     control.1.read_exact(&mut secret).await.map_err(Error::other)?;
     Ok(secret)
-}
-
-fn channel_binding(tls: &Tls) -> io::Result<Secret> {
-    let output = Secret::default();
-    let exported = match tls {
-        Tls::Client(tls) => tls.get_ref().1.export_keying_material(output, EXPORTER_LABEL, None),
-        Tls::Server(tls) => tls.get_ref().1.export_keying_material(output, EXPORTER_LABEL, None),
-    };
-    exported.map_err(Error::other)
 }

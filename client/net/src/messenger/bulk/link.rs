@@ -1,160 +1,192 @@
-//! An established bulk connection, and the resources that it holds.
+//! An established bulk connection. The lane's writer, its reader and the [`keeper`](super::keeper)
+//! share it.
 
-use super::buffers::{BUFFER_BYTES, BufferedStream, RECORD_BYTES};
-use super::{Bulk, CONNECTIONS_MAX};
-use crate::messenger::budget::{Budget, Held};
+use super::records::{self, Keys, RECORD_BYTES_MAX};
+use super::socket::{Place, Socket};
 use bytes::Bytes;
-use nacre_wire::bulk::BatchDecoder;
-use quinn::{Connection, RecvStream, SendStream};
-use rustix::process::{Resource, getrlimit};
-use socket2::SockRef;
+use nacre_wire::frame::FrameDecoder;
+use std::cell::{Cell, RefCell};
 use std::io::{self, IoSlice};
-use std::net::SocketAddr;
-use std::rc::Rc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpSocket, TcpStream};
-use tokio::time::sleep;
-use tokio_rustls::TlsStream;
+use std::task::Waker;
+use tokio::sync::Notify;
 
+/// The most that one system call moves, which fits the CPU's second-level cache. These 15 records
+/// fit into four of the kernel's 64 KiB segments, and 16 would need a fifth.
+const PIECE_BYTES: usize = 15 * RECORD_BYTES_MAX;
+/// The most that is received before the frames in it are known. It is copied once more.
+const AHEAD_BYTES: usize = 64 << 10;
 /// After this much, the reactor's other tasks get a turn.
-const TURN_BYTES: usize = 1 << 20;
-/// Chunks that are written together, and then freed.
+const TURN_BYTES: u64 = 1 << 20;
+/// Unencrypted chunks that one system call sends.
 const CHUNKS: usize = 16;
-/// A stall is this many periods of just over a keep-alive interval. That is less than the heartbeat
-/// grace, because stalled lanes can use up the QUIC window that they share with heartbeats.
-const STALL_PERIODS: u32 = 2;
 
-/// The number of [`Place`]s in this process, which may have several messengers.
-static PLACES: AtomicUsize = AtomicUsize::new(0);
-
-pub(super) type Tls = TlsStream<BufferedStream>;
-/// The QUIC stream of a connection's handshake. It stays open as long as the connection.
-pub(super) type Control = (SendStream, RecvStream);
-
-/// A socket of the family of `address`. It does not keep a later listener from using its port.
-pub(super) fn socket(address: SocketAddr) -> io::Result<TcpSocket> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    socket.set_reuseaddr(true)?;
-    Ok(socket)
+thread_local! {
+    /// All connections of a thread use this memory in turn, so it stays in the cache. Only a sender
+    /// that waits for its peer keeps it, and the others then allocate anew.
+    static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// A daemon's TCP traffic has the source address of its UDP traffic, which is `own`.
-pub async fn connect_tcp(mut own: SocketAddr, target: SocketAddr) -> io::Result<TcpStream> {
-    let socket = socket(target)?;
-    if own.is_ipv4() == target.is_ipv4() && !own.ip().is_unspecified() {
-        own.set_port(0);
-        socket.bind(own)?;
-    }
-    socket.connect(target).await
-}
-
-pub(super) fn prepare(stream: TcpStream, bulk: &Bulk) -> io::Result<BufferedStream> {
-    stream.set_nodelay(true)?;
-    // The kernel keeps no unsent data after the session has ended.
-    SockRef::from(&stream).set_linger(Some(Duration::ZERO))?;
-    Ok(BufferedStream::new(stream, bulk.buffers.borrow().clone()))
-}
-
-/// The right to one connection. All of them use at most a quarter of the file descriptors.
-pub(super) struct Place {
-    _share: Held,
-}
-
-impl Place {
-    pub fn take(places: &Rc<Budget>, entity_tag: u64) -> Option<Place> {
-        let place = Place { _share: places.take(entity_tag, 1)? };
-        let others = PLACES.fetch_add(1, Ordering::Relaxed);
-        let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-        (others < CONNECTIONS_MAX && (others as u64) < descriptors / 4).then_some(place)
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        PLACES.fetch_sub(1, Ordering::Relaxed);
-    }
+pub(super) struct Cipher {
+    pub sending: Keys,
+    pub receiving: Keys,
+    /// The start of a record whose end has not arrived.
+    pub incomplete: Vec<u8>,
 }
 
 pub struct Link {
-    pub(super) tls: Tls,
-    pub(super) control: Control,
-    turn_bytes: usize,
+    pub(super) socket: Socket,
+    /// A Unix socket has none.
+    pub(super) cipher: Option<RefCell<Cipher>>,
+    /// Bytes on the socket. Those sent include what is sealed and waits for room in the kernel.
+    pub(super) sent: Cell<u64>,
+    pub(super) received: Cell<u64>,
+    /// A reader has begun to use it. The socket could wake only one.
+    pub is_followed: Cell<bool>,
+    /// The reader waits for the socket, and not for room in the inbox.
+    pub(super) is_awaited: Cell<bool>,
+    /// The peer has sent its first report, so it is ready to read.
+    pub(super) is_confirmed: Cell<bool>,
+    pub(super) is_closing: Cell<bool>,
+    /// The lane's writer, while it uses this connection.
+    pub(super) writer: RefCell<Option<Waker>>,
+    /// Wakes the keeper.
+    pub(super) changed: Notify,
+    /// Notified once, when the peer has read everything.
+    pub(super) ended: Notify,
     _place: Place,
 }
 
 impl Link {
-    pub(super) fn new(tls: Tls, control: Control, place: Place) -> Box<Link> {
-        Box::new(Link { tls, control, turn_bytes: 0, _place: place })
+    pub(super) fn new(socket: Socket, cipher: Option<Cipher>, place: Place) -> Link {
+        Link {
+            socket,
+            cipher: cipher.map(RefCell::new),
+            sent: Cell::new(0),
+            received: Cell::new(0),
+            is_followed: Cell::new(false),
+            is_awaited: Cell::new(false),
+            is_confirmed: Cell::new(false),
+            is_closing: Cell::new(false),
+            writer: RefCell::new(None),
+            changed: Notify::new(),
+            ended: Notify::new(),
+            _place: place,
+        }
     }
 
-    /// Feeds `batch` from the next TLS record. Only the receiver can detect a stall: the sender
-    /// cannot distinguish one from backpressure. Time in which `quic` is silent too does not count,
-    /// because the session's idle timeout covers that.
-    pub async fn read(
-        &mut self,
-        batch: &mut BatchDecoder,
-        quic: &Connection,
-        keep_alive: Duration,
-    ) -> io::Result<()> {
-        self.yield_if_due().await;
-        let stalled = async {
-            let mut periods = 0;
-            while periods < STALL_PERIODS {
-                let before = quic.stats().udp_rx.datagrams;
-                sleep(keep_alive * 5 / 4).await;
-                periods += u32::from(quic.stats().udp_rx.datagrams > before);
-            }
-        };
-        let record = tokio::select! {
-            biased;
-            record = self.tls.fill_buf() => record?,
-            () = stalled => return Err(io::Error::other("announced data does not arrive")),
-        };
-        if record.is_empty() {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+    /// Begins an orderly close: both directions return to QUIC.
+    pub fn close(&self) {
+        self.is_closing.set(true);
+        self.changed.notify_one();
+        if let Some(writer) = &*self.writer.borrow() {
+            writer.wake_by_ref();
         }
-        let taken = batch.feed(record);
-        self.tls.consume(taken);
-        self.turn_bytes += taken;
+    }
+
+    /// Waits until there may be something to [`read`](Link::read).
+    pub async fn readable(&self, turn_start: &mut u64) -> io::Result<()> {
+        if self.received.get() - *turn_start > TURN_BYTES {
+            tokio::task::yield_now().await;
+            *turn_start = self.received.get();
+        }
+        self.is_awaited.set(true);
+        let ready = std::future::poll_fn(|cx| {
+            let ready = self.socket.poll_readable(cx);
+            if ready.is_pending() {
+                *turn_start = self.received.get();
+            }
+            ready
+        });
+        let ready: io::Result<()> = ready.await;
+        self.is_awaited.set(false);
+        ready
+    }
+
+    /// Receives once. The middle of a large payload goes straight to its place in `decoder`, and
+    /// everything else to `decode`.
+    pub fn read<T>(
+        &self,
+        decoder: &mut FrameDecoder,
+        decode: impl FnOnce(&mut FrameDecoder, &[u8]) -> T,
+    ) -> io::Result<T> {
+        if let Some((payload, room)) = decoder.payload_room()
+            && room > RECORD_BYTES_MAX
+        {
+            self.receive(payload, room.min(PIECE_BYTES))?;
+            return Ok(decode(decoder, &[]));
+        }
+        let mut scratch: Vec<u8> = SCRATCH.take();
+        scratch.reserve(AHEAD_BYTES);
+        let decoded = self.receive(&mut scratch, AHEAD_BYTES).map(|()| decode(decoder, &scratch));
+        scratch.clear();
+        SCRATCH.set(scratch);
+        decoded
+    }
+
+    /// Appends to `out`, which has capacity for `room` more bytes. That is more than a record.
+    fn receive(&self, out: &mut Vec<u8>, room: usize) -> io::Result<()> {
+        let (start, mut cipher) = (out.len(), self.cipher.as_ref().map(RefCell::borrow_mut));
+        if let Some(cipher) = &mut cipher {
+            out.append(&mut cipher.incomplete);
+        }
+        let length: usize = self.socket.receive(out, start + room)?;
+        self.received.update(|received| received + length as u64);
+        if let Some(cipher) = &mut cipher {
+            let (content, next) = cipher.receiving.open(&mut out[start..])?;
+            cipher.incomplete.extend_from_slice(&out[start + next..]);
+            out.truncate(start + content);
+        }
         Ok(())
     }
 
     /// Writes `chunks`, none of which may be empty, and leaves them empty.
-    pub(super) async fn write(&mut self, chunks: &mut [Bytes]) -> io::Result<()> {
-        let buffer = self.tls.get_ref().0.try_reserve();
-        let limit = Some(if buffer.is_some() { BUFFER_BYTES } else { RECORD_BYTES });
-        match &mut self.tls {
-            Tls::Client(tls) => tls.get_mut().1.set_buffer_limit(limit),
-            Tls::Server(tls) => tls.get_mut().1.set_buffer_limit(limit),
-        }
-        for group in chunks.chunks_mut(CHUNKS) {
-            let mut slices: Vec<_> = group.iter().map(|chunk| IoSlice::new(chunk)).collect();
-            let mut rest = &mut slices[..];
-            while !rest.is_empty() {
-                self.yield_if_due().await;
-                let written = self.tls.write_vectored(rest).await?;
-                if written == 0 {
-                    return Err(io::ErrorKind::WriteZero.into());
-                }
-                IoSlice::advance_slices(&mut rest, written);
-                self.turn_bytes += written;
+    pub async fn write(&self, mut chunks: &mut [Bytes]) -> io::Result<()> {
+        let (mut watcher, mut turn_start) = (None, self.sent.get());
+        while !chunks.is_empty() {
+            if self.sent.get() - turn_start > TURN_BYTES {
+                tokio::task::yield_now().await;
+                turn_start = self.sent.get();
             }
-            group.fill(Bytes::new());
+            let Some(cipher) = &self.cipher else {
+                let (mut slices, used) = ([IoSlice::new(&[]); CHUNKS], chunks.len().min(CHUNKS));
+                slices.iter_mut().zip(&*chunks).for_each(|(to, chunk)| *to = IoSlice::new(chunk));
+                let length: usize = self.socket.send(&slices[..used], &mut watcher).await?;
+                records::advance(&mut chunks, length);
+                self.sent.update(|sent| sent + length as u64);
+                continue;
+            };
+            let (mut sealed, mut done) = (SCRATCH.take(), 0);
+            sealed.reserve_exact(PIECE_BYTES);
+            while !chunks.is_empty() && sealed.len() < PIECE_BYTES {
+                cipher.borrow_mut().sending.seal(&mut chunks, &mut sealed);
+            }
+            self.sent.update(|sent| sent + sealed.len() as u64);
+            while done < sealed.len() {
+                done += self.socket.send(&[IoSlice::new(&sealed[done..])], &mut watcher).await?;
+            }
+            sealed.clear();
+            SCRATCH.set(sealed);
         }
-        self.tls.flush().await
+        if self.cipher.as_ref().is_some_and(|cipher| cipher.borrow().sending.is_worn()) {
+            self.close();
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+impl Link {
+    pub fn bytes_sent(&self) -> u64 {
+        self.sent.get()
     }
 
-    /// Closes the sending end once the receiver has closed its own, or the session has ended.
-    pub(super) async fn close(mut self: Box<Self>) {
-        let _ = self.control.1.read_to_end(0).await;
+    pub fn is_closing(&self) -> bool {
+        self.is_closing.get()
     }
 
-    async fn yield_if_due(&mut self) {
-        if self.turn_bytes > TURN_BYTES {
-            self.turn_bytes = 0;
-            tokio::task::yield_now().await;
-        }
+    /// Skips ahead to the last records that this end may send to `peer`.
+    pub fn wear_keys(&self, peer: &Link, records_left: u64) {
+        self.cipher.as_ref().unwrap().borrow_mut().sending.wear(records_left);
+        peer.cipher.as_ref().unwrap().borrow_mut().receiving.wear(records_left);
     }
 }

@@ -1,9 +1,10 @@
-//! The TCP port of an OSD or a metadata server. It accepts tunnels, and passes each authenticated
-//! bulk connection to the handshake that expects it.
+//! The TCP port and the Unix socket of an OSD or a metadata server. They pass each authenticated bulk
+//! connection to the handshake that expects it. The port also accepts tunnels.
 
 use super::Mode;
-use super::handshake::{self, Secret};
-use super::link;
+use super::handshake::{self, Connected, Secret};
+use super::local::LocalAddress;
+use super::socket;
 use crate::messenger::budget::Budget;
 use crate::messenger::{Inner, TUNNEL_BYTE, tunnel};
 use nacre_types::EntityKind;
@@ -13,10 +14,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 use tokio::io::AsyncReadExt as _;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UnixListener};
 use tokio::time::{sleep, timeout};
 
-/// TLS handshakes at a time. One host gets at most half. Further connections are closed.
+/// Handshakes at a time. One host or local user gets at most half. Further connections are closed.
 const HANDSHAKES_MAX: usize = 128;
 /// The pause after `accept` has failed, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -43,12 +44,25 @@ impl Inner {
         self.bulk.listeners.borrow_mut().push(task.abort_handle());
     }
 
-    /// Starts the listener of an OSD whose UDP socket is bound to `address`.
+    /// Lets this end use Unix sockets, and a daemon that has a TCP port listen on one.
+    pub fn enable_local_sockets(self: &Rc<Inner>) {
+        self.bulk.is_local_enabled.set(true);
+        match self.bulk.port.get().map(|_| LocalAddress::listen()) {
+            Some(Ok((address, listener))) => {
+                self.bulk.local_address.set(address);
+                let task = tokio::task::spawn_local(run_local(Rc::downgrade(self), listener));
+                self.bulk.listeners.borrow_mut().push(task.abort_handle());
+            }
+            Some(Err(error)) => tracing::info!("no Unix socket, so local peers use TCP: {error}"),
+            None => {}
+        }
+    }
+
+    /// Starts the listener of a daemon whose UDP socket is bound to `address`.
     pub fn listen_for_bulk(self: &Rc<Inner>, mut address: SocketAddr) {
         let kind = self.config.credentials.entity.kind();
         match self.bulk.mode {
-            Mode::On if kind == EntityKind::Mds => return self.listen_at(address),
-            _ if kind != EntityKind::Osd => return,
+            _ if !matches!(kind, EntityKind::Osd | EntityKind::Mds) => return,
             Mode::Off => return,
             Mode::AnyPort => address.set_port(0),
             Mode::On => {}
@@ -67,38 +81,66 @@ impl Inner {
                 self.bulk.port.set(Some(port));
             }
             Err(error) => tracing::warn!(
-                "cannot listen on TCP {address}: {error}. Large transfers use QUIC, which needs \
-                 more CPU, until this OSD restarts"
+                "cannot listen on TCP {address}: {error}. Requests use QUIC, which needs more CPU, \
+                 until this daemon restarts"
             ),
         }
     }
 }
 
 fn bind(address: SocketAddr) -> io::Result<(u16, TcpListener)> {
-    let socket = link::socket(address)?;
+    let socket = socket::tcp_socket(address)?;
     // The interface of a cluster network may be down.
     let _ = rustix::net::sockopt::set_ip_freebind(&socket, true);
     socket.bind(address)?;
     Ok((socket.local_addr()?.port(), socket.listen(HANDSHAKES_MAX as u32)?))
 }
 
+/// Peers that have not authenticated must not take the descriptors that the store needs.
+fn handshake_budget() -> Rc<Budget> {
+    Budget::new(HANDSHAKES_MAX.min(socket::descriptors_max() / 8))
+}
+
 async fn run(inner: Weak<Inner>, listener: TcpListener) {
-    let (handshakes, hosts) = (Budget::new(HANDSHAKES_MAX), RandomState::new());
+    let (handshakes, hosts) = (handshake_budget(), RandomState::new());
     loop {
         let Ok((stream, from)) = listener.accept().await else {
             sleep(ACCEPT_PAUSE).await;
             continue;
         };
-        let Some(place) = handshakes.take(hosts.hash_one(from.ip()), 1) else { continue };
-        let inner = inner.clone();
-        tokio::task::spawn_local(async move {
-            let admitted = timeout(handshake::TIMEOUT, admit(inner, stream)).await;
-            if let Err(error) = admitted.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-                tracing::debug!("rejected a TCP connection from {from}: {error}");
-            }
-            drop(place);
+        spawn_handshake(&handshakes, hosts.hash_one(from.ip()), admit(inner.clone(), stream));
+    }
+}
+
+async fn run_local(inner: Weak<Inner>, listener: UnixListener) {
+    let handshakes = handshake_budget();
+    loop {
+        let Ok((mut stream, _)) = listener.accept().await else {
+            sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        let (inner, user) = (inner.clone(), stream.peer_cred().map_or(0, |peer| peer.uid()));
+        spawn_handshake(&handshakes, user.into(), async move {
+            let mut token = Secret::default();
+            stream.read_exact(&mut token).await?;
+            pass(&inner, token, Connected::Local(stream))
         });
     }
+}
+
+fn spawn_handshake(
+    handshakes: &Rc<Budget>,
+    who: u64,
+    steps: impl Future<Output = io::Result<()>> + 'static,
+) {
+    let Some(place) = handshakes.take(who, 1) else { return };
+    tokio::task::spawn_local(async move {
+        let admitted = timeout(handshake::TIMEOUT, steps).await;
+        if let Err(error) = admitted.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            tracing::debug!("rejected a bulk connection: {error}");
+        }
+        drop(place);
+    });
 }
 
 async fn admit(inner: Weak<Inner>, stream: TcpStream) -> io::Result<()> {
@@ -114,12 +156,16 @@ async fn admit(inner: Weak<Inner>, stream: TcpStream) -> io::Result<()> {
         if inner.bulk.offers.borrow().values().all(|offer| offer.is_closed()) {
             return Ok(());
         }
-        (inner.quic.borrow().bulk_acceptor.clone(), link::prepare(stream, &inner.bulk)?)
+        (inner.quic.borrow().bulk_acceptor.clone(), socket::prepare(stream)?)
     };
     let mut tls = acceptor.accept(stream).await?;
     let mut token = Secret::default();
     tls.read_exact(&mut token).await?;
+    pass(&inner, token, Connected::Tls(Box::new(tls.into())))
+}
+
+fn pass(inner: &Weak<Inner>, token: Secret, connected: Connected) -> io::Result<()> {
     let offer = inner.upgrade().and_then(|inner| inner.bulk.offers.borrow_mut().remove(&token));
-    let passed = offer.and_then(|offer| offer.send(tls.into()).ok());
+    let passed = offer.and_then(|offer| offer.send(connected).ok());
     passed.ok_or_else(|| io::Error::other("its token is unknown or has expired"))
 }

@@ -17,13 +17,19 @@ fn connection(messenger: &Messenger) -> Connection {
 
 /// Requests a bulk connection by hand. Returns the token and the stream.
 async fn request(pair: &Pair) -> ([u8; 32], SendStream, RecvStream) {
+    let ([token, _, _], send, receive) = request_offer(pair).await;
+    (token, send, receive)
+}
+
+/// The same, with the namespace and name of the Unix socket after the token.
+pub async fn request_offer(pair: &Pair) -> ([[u8; 32]; 3], SendStream, RecvStream) {
     pair.round_trip(ping(0)).await;
     let (mut send, mut receive) = connection(&pair.client).open_bi().await.unwrap();
-    send.write_all(&[1, 1]).await.unwrap();
+    send.write_all(&[2, 1]).await.unwrap();
     assert_eq!(receive.read_u16_le().await.ok(), pair.server.inner.bulk.port.get());
-    let mut token = [0; 32];
-    receive.read_exact(&mut token).await.unwrap();
-    (token, send, receive)
+    let mut offer = [[0; 32]; 3];
+    receive.read_exact(offer.as_flattened_mut()).await.unwrap();
+    (offer, send, receive)
 }
 
 async fn connect_as(messenger: &Messenger, port: u16) -> TlsStream<TcpStream> {
@@ -65,11 +71,11 @@ fn frames_do_not_wait_for_a_port_that_is_silent_or_drops_large_segments() {
         run(async {
             let pair = Pair::new().await;
             pair.relay.fault.set(Some((passed_bytes, Fault::Stall)));
-            while pair.relay.accepted.get() < 2 || pair.relay.bytes.get() <= passed_bytes {
+            while pair.relay.accepted.get() < 1 || pair.relay.bytes.get() <= passed_bytes {
                 pair.round_trip(sized(0, LARGE)).await;
             }
             pair.round_trip(sized(1, LARGE)).await;
-            assert_eq!(pair.places(), 4, "both handshakes are still waiting");
+            assert_eq!(pair.places(), 2, "both ends are still waiting");
             pair.exchange().await;
         });
     }
@@ -115,10 +121,10 @@ fn either_end_can_turn_it_off() {
 }
 
 #[test]
-fn monitors_and_metadata_servers_offer_no_bulk_connections() {
+fn metadata_servers_offer_bulk_connections_and_monitors_do_not() {
     run(async {
-        for entity in ["mon.a", "mds.a"] {
-            assert_eq!(Cluster::new("f").bind(entity).inner.bulk.port.get(), None);
+        for (entity, offers) in [("mon.a", false), ("mds.a", true)] {
+            assert_eq!(Cluster::new("f").bind(entity).inner.bulk.port.get().is_some(), offers);
         }
     });
 }
@@ -128,7 +134,7 @@ fn an_entity_that_has_its_share_of_connections_stays_on_quic() {
     run(async {
         let pair = Pair::new().await;
         let tag = pair.client.credentials().entity.tag();
-        let _share = pair.server.inner.bulk.places.take(tag, 256).unwrap();
+        let _share = pair.server.inner.bulk.places.take(tag, 512).unwrap();
         pair.exchange().await;
         assert_eq!(pair.relay.accepted.get(), 0);
     });
@@ -156,13 +162,14 @@ fn a_proxy_that_terminates_tls_gets_no_frame_even_with_valid_certificates() {
     run(async {
         let pair = Pair::new().await;
         let listener = pair.intercept().await;
-        pair.client.send(osd(0, &pair.server), sized(0, LARGE));
-        received(&pair.server).await;
+        pair.round_trip(sized(0, LARGE)).await;
         let acceptor = pair.server.inner.quic.borrow().bulk_acceptor.clone();
         let mut near = acceptor.accept(listener.accept().await.unwrap().0).await.unwrap();
         let mut token = [0; 32];
         near.read_exact(&mut token).await.unwrap();
         near.read_exact(&mut vec![0; 32 << 10]).await.unwrap();
+        near.write_all(&vec![0; 32 << 10]).await.unwrap();
+        near.flush().await.unwrap();
         let _far = present(&pair.client, pair.port, token).await;
         pair.exchange().await;
         assert!(near.read_u8().await.is_err());
@@ -187,18 +194,32 @@ fn silent_connections_of_one_host_leave_room_for_others() {
 }
 
 #[test]
+fn a_second_stream_cannot_take_a_lanes_connection() {
+    run(async {
+        let pair = Pair::new().await;
+        pair.warm_up().await;
+        let connection = connection(&pair.client);
+        let mut stream = connection.open_uni().await.unwrap();
+        stream.write_all(&[b"NL\x01\x01", &Marker::OPEN.encode()[..]].concat()).await.unwrap();
+        closed(&pair.server).await;
+        until(|| pair.places() == 0).await;
+    });
+}
+
+#[test]
 fn unknown_requests_are_declined_and_a_stray_marker_ends_the_session() {
     run(async {
         let pair = Pair::new().await;
         pair.round_trip(ping(0)).await;
         let connection = connection(&pair.client);
-        for request in [[2, 1], [1, 0], [1, 4]].repeat(3) {
+        // The first is a request of release 0.2.0.
+        for request in [[1, 1], [3, 1], [2, 0], [2, 4]].repeat(3) {
             let (mut send, mut receive) = connection.open_bi().await.unwrap();
             send.write_all(&request).await.unwrap();
             assert!(receive.read_to_end(64).await.unwrap().is_empty());
         }
         let mut stream = connection.open_uni().await.unwrap();
-        stream.write_all(&[b"NL\x01\x01", &Marker::Batch(9).encode()[..]].concat()).await.unwrap();
+        stream.write_all(&[b"NL\x01\x01", &Marker::OPEN.encode()[..]].concat()).await.unwrap();
         let reason = explain::explain(&connection.closed().await);
         assert!(reason.contains("without a bulk connection"), "{reason}");
     });

@@ -1,7 +1,7 @@
 //! A client and an OSD whose bulk connections pass through a relay that can inject faults.
 
 use crate::messenger::tests::kit::*;
-use crate::messenger::{Messenger, MessengerConfig, bulk::Mode};
+use crate::messenger::{Messenger, MessengerConfig, bulk::Link, bulk::Mode};
 use bytes::Bytes;
 use nacre_wire::{Address, Packet};
 use std::cell::Cell;
@@ -138,6 +138,11 @@ impl Pair {
     pub fn places(&self) -> usize {
         self.client.inner.bulk.places.used() + self.server.inner.bulk.places.used()
     }
+}
+
+/// The bulk connection of the client lane in a messenger's only session.
+pub fn link(messenger: &Messenger) -> Option<Rc<Link>> {
+    messenger.inner.sessions.borrow().values().next()?.bulk[1].link()
 }
 
 /// A packet of the client lane whose payload depends on `seq`.
