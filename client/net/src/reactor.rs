@@ -20,15 +20,25 @@ pub fn block_on<T>(work: impl Future<Output = T>) -> io::Result<T> {
 }
 
 /// This is not generic, so that the scheduler is compiled once, and optimized.
+///
+/// `work` is a task like the others. Whenever one of those woke the future of `block_on`, tokio would
+/// look at the sockets first.
+#[allow(unsafe_code)]
 fn run(work: Pin<Box<dyn Future<Output = ()> + '_>>) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build_local(LocalOptions::default())?;
-    runtime.block_on(work);
+    // SAFETY: only the lifetime changes. The runtime polls its tasks on this thread, and drops them
+    // before this function returns or unwinds.
+    let work: Pin<Box<dyn Future<Output = ()>>> = unsafe { std::mem::transmute(work) };
+    if let Err(error) = runtime.block_on(runtime.spawn_local(work)) {
+        std::panic::resume_unwind(error.into_panic());
+    }
     Ok(())
 }
 
-/// A sleep until the machine's next deadline, kept over turns because deadlines seldom change.
+/// A sleep until the machine's next deadline. Each request moves that, so the timer is set anew only
+/// for an earlier one, or when it has run out.
 pub struct Alarm {
     clock: Clock,
     deadline: Option<Instant>,
@@ -45,13 +55,19 @@ impl Alarm {
     /// Ready once `deadline` has passed; never for none. Cancel-safe.
     pub async fn wait(&mut self, deadline: Option<Instant>) {
         let Some(at) = deadline else { return std::future::pending().await };
-        if self.deadline != deadline {
-            self.deadline = deadline;
-            self.sleep.as_mut().reset(self.clock.at(at));
+        loop {
+            let set: Instant = self.deadline.filter(|&set| set <= at).unwrap_or_else(|| {
+                self.sleep.as_mut().reset(self.clock.at(at));
+                at
+            });
+            self.deadline = Some(set);
+            self.sleep.as_mut().await;
+            // A sleep must not be polled again once it has ended.
+            self.deadline = None;
+            if set == at {
+                return;
+            }
         }
-        self.sleep.as_mut().await;
-        // A sleep must not be polled again once it has ended.
-        self.deadline = None;
     }
 }
 

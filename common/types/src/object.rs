@@ -168,7 +168,15 @@ impl PartialEq for ObjectId {
 impl Hash for ObjectId {
     fn hash<H: Hasher>(&self, state: &mut H) {
         // Not by `self.hash`: clients choose names, and can make it the same for all.
-        (self.pool, &self.namespace, &self.name, self.snap).hash(state);
+        // Each call of the hasher costs more than its bytes do.
+        let lengths: u32 = (self.namespace.len() << 16 | self.name.len()) as u32;
+        state.write_u128(
+            u128::from(self.snap.0) << 64 | u128::from(self.pool.0) << 32 | u128::from(lengths),
+        );
+        state.write(self.name.as_bytes());
+        if !self.namespace.is_empty() {
+            state.write(self.namespace.as_bytes());
+        }
     }
 }
 

@@ -133,8 +133,7 @@ impl Connection {
                 let (cluster, (values, last_key)) = (connection.cluster(), Default::default());
                 let _ = report.send(Ok(cluster.fsid()));
                 let session = Rc::new(Session { cluster, callbacks: own, values, last_key });
-                // A task runs in turn with the protocol's, but this future only once they are idle.
-                let _ = tokio::task::spawn_local(serve(session, received)).await;
+                serve(session, received).await;
                 connection.shutdown().await;
                 Ok(())
             });

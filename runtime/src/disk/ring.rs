@@ -232,10 +232,13 @@ impl DiskRing {
                 return done;
             }
             let must_poll = self.in_flight > 0 && self.engine.has_deferred();
-            let woken = tokio::select! {
-                biased;
-                woken = self.wake.readable() => woken,
-                () = async { tokio::time::sleep(DEFERRED_POLL).await }, if must_poll => continue,
+            let woken = std::future::poll_fn(|cx| self.wake.poll_read_ready(cx));
+            let woken = match must_poll {
+                false => woken.await,
+                true => match Box::pin(tokio::time::timeout(DEFERRED_POLL, woken)).await {
+                    Ok(woken) => woken,
+                    Err(_) => continue,
+                },
             };
             match woken {
                 // Each completion signals anew, so the counter need not be read back to zero.

@@ -21,13 +21,13 @@ use crate::clock::Clock;
 use crate::disk::DiskRing;
 use crate::kv::KvFlushes;
 use crate::messenger::{Messenger, MessengerEvent};
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use nacre_osd::{OsdEffect, OsdEvent};
-use nacre_types::{Machine, Outbox};
+use nacre_types::{Instant, Machine, Outbox};
 use nacre_wire::Address;
 use std::future::Future;
-use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
-use tokio::time::{MissedTickBehavior, interval};
 
 /// Packets taken in one turn.
 const PACKETS_PER_TURN: usize = 32;
@@ -60,6 +60,8 @@ where
         parts,
         effects: Outbox::new(),
         gathering: false,
+        has_sent: false,
+        now: Instant::ZERO,
         rejections: Rejections::default(),
         revocation: Revocation::default(),
         ended: None,
@@ -73,6 +75,10 @@ struct Driver<'a, M> {
     effects: Outbox<OsdEffect>,
     /// The machine has asked for `Gathered`.
     gathering: bool,
+    /// Packets were queued since the last wait.
+    has_sent: bool,
+    /// The time of the last step or alarm.
+    now: Instant,
     rejections: Rejections,
     revocation: Revocation,
     ended: Option<Ended>,
@@ -80,10 +86,9 @@ struct Driver<'a, M> {
 
 impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
     async fn run(&mut self, mut alarm: Alarm, shutdown: impl Future<Output = ()>) -> Ended {
-        let mut shutdown = pin!(shutdown);
-        let mut stopping = false;
-        let mut look = interval(DISK_LOOK_EVERY);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // The set polls its future only when that has been woken, and not at every request.
+        let mut shutdown: FuturesUnordered<_> = [shutdown].into_iter().collect();
+        let mut next_look: Instant = self.parts.clock.now() + DISK_LOOK_EVERY;
         self.tick();
         let mut turns = 0;
         loop {
@@ -93,6 +98,14 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
             }
             turns += u32::from(busy);
             if busy && turns < TURNS_IN_A_ROW_MAX {
+                continue;
+            }
+            if self.gathering && turns == 0 {
+                // One event has ended the wait, and nothing else was there a moment ago.
+                if self.has_sent {
+                    let_woken_tasks_run().await;
+                }
+                self.gathered();
                 continue;
             }
             if busy || self.gathering {
@@ -109,20 +122,22 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
             if busy || self.ended.is_some() {
                 continue;
             }
-            let deadline = self.machine.next_deadline();
+            self.has_sent = false;
+            let deadline: Instant =
+                self.machine.next_deadline().unwrap_or(next_look).min(next_look);
             tokio::select! {
                 biased;
-                () = &mut shutdown, if !stopping => {
-                    stopping = true;
-                    self.step(OsdEvent::Stop);
-                }
+                Some(()) = shutdown.next() => self.step(OsdEvent::Stop),
                 done = self.parts.disk.next_done() => self.step(OsdEvent::Disk(done)),
                 event = self.parts.messenger.next_event() => self.messenger_event(event),
                 flushed = self.parts.flushes.next_flushed() => {
                     self.step(OsdEvent::KvFlushed { token: flushed.token, result: flushed.result });
                 }
-                () = alarm.wait(deadline) => {}
-                _ = look.tick() => self.look_at_disk(),
+                () = alarm.wait(Some(deadline)) => self.now = self.parts.clock.now(),
+            }
+            if self.now >= next_look {
+                next_look = self.now + DISK_LOOK_EVERY;
+                self.look_at_disk();
             }
         }
     }
@@ -144,7 +159,7 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
             busy = true;
             self.step(OsdEvent::KvFlushed { token: flushed.token, result: flushed.result });
         }
-        if self.machine.next_deadline().is_some_and(|deadline| deadline <= self.parts.clock.now()) {
+        if self.machine.next_deadline().is_some_and(|deadline| deadline <= self.now) {
             busy = true;
             self.tick();
         }
@@ -194,10 +209,14 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
         if self.ended.is_some() {
             return;
         }
-        self.machine.step(self.parts.clock.now(), event, &mut self.effects);
+        self.now = self.parts.clock.now();
+        self.machine.step(self.now, event, &mut self.effects);
         for effect in self.effects.drain() {
             match effect {
-                OsdEffect::Send { to, packet } => self.parts.messenger.send(to, packet),
+                OsdEffect::Send { to, packet } => {
+                    self.has_sent = true;
+                    self.parts.messenger.send(to, packet);
+                }
                 OsdEffect::Disk(request) => self.parts.disk.push(request),
                 OsdEffect::Gather => self.gathering = true,
                 OsdEffect::CloseSession(session) => self.parts.messenger.close_session(session),
@@ -220,4 +239,17 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
             self.ended = Some(Ended::failed(reason));
         }
     }
+}
+
+/// Unlike `yield_now`, this makes no system call to look at the sockets.
+async fn let_woken_tasks_run() {
+    let mut has_yielded: bool = false;
+    std::future::poll_fn(|cx| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }
