@@ -103,6 +103,13 @@ impl Cluster {
         self.shared.objecter.borrow().next_deadline()
     }
 
+    /// Says which CRUSH buckets contain this client, as pairs of type and name. It then reads data
+    /// from the nearest replica, with the same consistency. Without a location, it reads from
+    /// primaries. A bucket that the map lacks is near to no OSD.
+    pub fn set_location(&self, location: Vec<(String, String)>) {
+        self.shared.objecter.borrow_mut().nearest = crate::objecter::Nearest::new(location);
+    }
+
     /// Before the first request: shows the monitors the history in an OSD's stored report.
     #[doc(hidden)]
     pub fn assume_report(&self, report: Vec<u8>) {

@@ -11,6 +11,7 @@ mod limited;
 mod linger;
 mod maps;
 mod measure;
+mod nearest;
 mod order;
 mod pool_names;
 mod replies;
@@ -22,12 +23,13 @@ mod unanswered;
 
 pub(crate) use call::{Ask, Call, Owner};
 pub(crate) use linger::{Linger, LingerShared};
+pub(crate) use nearest::Nearest;
 pub use servers::Heard;
 pub(crate) use servers::{Link, LinkShared, Said, ServiceShared};
 
 use crate::slot::Reply;
 use crate::{ClientConfig, ClientEffect, ClientEvent};
-use call::State;
+use call::{State, what};
 use maps::Following;
 use measure::Measure;
 use nacre_maps::{AuthMap, FsMap, MonMap, OsdMap};
@@ -116,6 +118,7 @@ pub struct Objecter {
     cancelled: Vec<Ask>,
     to_wake: Vec<Waker>,
     measure: Measure,
+    pub(crate) nearest: Nearest,
 }
 
 impl Objecter {
@@ -152,6 +155,7 @@ impl Objecter {
             cancelled: Vec::new(),
             to_wake: Vec::new(),
             measure,
+            nearest: Nearest::default(),
         }
     }
 
@@ -235,6 +239,7 @@ impl Objecter {
     /// Forgets a call that nobody waits for any more.
     pub(crate) fn cancel(&mut self, seq: u64) {
         if let Some(call) = self.forget(seq) {
+            self.nearest.note_abandoned(self.now, &call);
             self.cancelled.push(call.ask);
         }
     }
@@ -358,7 +363,8 @@ impl Objecter {
                 Some(map) => match route(&map, &call.ask) {
                     Routed::Never(error) => return self.finish(now, seq, Err(error), out),
                     Routed::Wait(reason) => State::Unroutable(reason),
-                    Routed::To(route) => {
+                    Routed::To(mut route) => {
+                        route.osd = self.replica_for(&map, seq, route.pg).unwrap_or(route.osd);
                         let packet = self.packet(seq, &route);
                         let address =
                             map.address(route.osd).expect("a route leads to an OSD that is up");
@@ -464,6 +470,9 @@ impl Objecter {
         out: &mut Outbox<ClientEffect>,
     ) {
         let Some(call) = self.forget(seq) else { return };
+        if result.is_err() {
+            self.nearest.note_abandoned(now, &call);
+        }
         match &call.owner {
             Owner::Future(slot) => self.to_wake.extend(slot.fill(result)),
             Owner::Linger(id) => self.renewed(now, *id, &call, result.map(drop), out),
@@ -503,7 +512,10 @@ impl Objecter {
                 State::Backoff { .. } => !matches!(call.ask, Ask::Monitors(_)),
                 State::Sent(Some(_)) if self.fence(&map).is_some() => true,
                 State::Sent(Some(sent)) => match route(&map, &call.ask) {
-                    Routed::To(now) => now != *sent,
+                    Routed::To(mut now) => {
+                        now.osd = call.replica.filter(|_| call.attempts == 1).unwrap_or(now.osd);
+                        now != *sent
+                    }
                     _ => true,
                 },
                 State::Sent(None) | State::Queued | State::Blocked => false,
@@ -673,21 +685,5 @@ fn earliest(a: Option<Instant>, b: Option<Instant>) -> Option<Instant> {
     match (a, b) {
         (Some(a), Some(b)) => Some(a.min(b)),
         (a, b) => a.or(b),
-    }
-}
-
-fn what(ask: &Ask) -> String {
-    match ask {
-        Ask::Object { object, .. } => format!("the operation on object {object}"),
-        Ask::Pg { pg, .. } => format!("listing PG {pg}"),
-        Ask::PgAdmin { pg, admin } => format!("'{}' for PG {pg}", admin.command),
-        Ask::Osd { osd, admin } | Ask::OsdAt { osd, admin, .. } => {
-            format!("'{}' for {osd}", admin.command)
-        }
-        Ask::Monitors(_) => "the command to the monitors".into(),
-        Ask::Map(Epoch(0)) => "getting an osdmap".into(),
-        Ask::Map(epoch) => format!("waiting for osdmap {epoch}"),
-        Ask::FsMap(_) => "getting the fsmap".into(),
-        Ask::Sleep => "a pause".into(),
     }
 }

@@ -282,11 +282,13 @@ impl<S: ObjectStore> Osd<S> {
                 self.on_shard_packet(now, self.core.config.id, packet, out);
             }
             self.core.requests.kick.extend(self.core.shared.throttle.turns(now));
-            for id in std::mem::take(&mut self.core.requests.kick) {
+            if !self.core.requests.kick.is_empty() {
                 idle = false;
-                self.with_pg(now, out, id, |pg, ctx| pg.turn(ctx));
+                for id in std::mem::take(&mut self.core.requests.kick) {
+                    self.with_pg(now, out, id, |pg, ctx| pg.turn(ctx));
+                }
             }
-            for id in std::mem::take(&mut self.core.requests.removed) {
+            while let Some(id) = self.core.requests.removed.pop_first() {
                 self.pgs.remove(&id);
                 self.core.shared.forget(id);
                 self.core.touch(id);

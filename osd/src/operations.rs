@@ -5,6 +5,7 @@ mod admission;
 mod execute;
 mod listing;
 mod pipeline;
+pub(crate) mod replica_reads;
 mod snap_trim;
 mod sources;
 mod watchers;

@@ -26,7 +26,7 @@ use crate::stages::MeasuredWrites;
 use nacre_types::{EVersion, Epoch, Instant, OsdId, PgId};
 use nacre_wire::{Message, Packet};
 use state::backfill::Backfill;
-use state::lease::Lease;
+use state::lease::{Lease, ReplicaReads};
 use state::peering::Peering;
 use state::pipeline::Pipeline;
 use state::recovery::Recovery;
@@ -92,6 +92,7 @@ pub struct Pg {
     pub(crate) dirty: bool,
     pub(crate) peering: Peering,
     pub(crate) lease: Lease,
+    pub(crate) replica_reads: ReplicaReads,
     pub(crate) pipeline: Pipeline,
     pub(crate) writes: Writes,
     pub(crate) measured: MeasuredWrites,

@@ -11,6 +11,6 @@
 //! Members take entries only in unbroken sequence, so a lost message shows at once and is sent
 //! again.
 
-mod lease;
+pub(crate) mod lease;
 mod replica;
 mod ship;

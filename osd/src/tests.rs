@@ -11,6 +11,7 @@ mod mon;
 mod moves;
 mod peering;
 mod removal;
+mod replica_reads;
 mod requests;
 mod rows;
 mod service;

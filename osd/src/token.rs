@@ -64,6 +64,12 @@ pub enum PgPurpose {
     Scrub(u64),
     /// The replicated part of the coded read of that number.
     Gather(u64),
+    /// It is durable that this replica may get a promise, for which it has asked with these values.
+    Holder {
+        osd: nacre_types::OsdId,
+        sent_ns: u64,
+        duration: std::time::Duration,
+    },
 }
 
 /// Store requests under way.

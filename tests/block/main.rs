@@ -3,6 +3,7 @@
 mod clients;
 mod devices;
 mod fencing;
+mod local_reads;
 mod namespaces;
 mod owners;
 mod tls;

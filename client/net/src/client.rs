@@ -2,6 +2,7 @@
 //! the program's own tasks await what they have asked of the [`Cluster`].
 
 mod backlog;
+mod location;
 pub mod process;
 mod router;
 mod transport;
@@ -14,13 +15,15 @@ use crate::tls::Credentials;
 use nacre_client::{ClientConfig, ClientEffect, ClientEvent, Cluster};
 use nacre_wire::{Address, OpError};
 use std::fs::File;
+use std::future::poll_fn;
 use std::io::{self, Read as _};
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Wake, Waker};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Poll, Wake, Waker, ready};
 use std::time::Duration;
-use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use transport::Transport;
 
@@ -76,8 +79,13 @@ fn connect_as(
         credentials.monitors.iter().map(|mon| (mon.name.clone(), mon.address.clone())).collect();
     let seed = random().map_err(ConnectError::Random)?;
     let config = ClientConfig::new(credentials.entity.clone(), run, &credentials.fsid, mons, seed);
-    let messenger = Messenger::bind(MessengerConfig::new(credentials, listen))?;
-    Ok(Connection::start(ClientConfig { timeout, ..config }, messenger))
+    let settings = MessengerConfig::new(credentials, listen);
+    let location = location::from_env()
+        .map_err(|source| BindError::Socket { address: settings.bind_address(), source })?;
+    let connection =
+        Connection::start(ClientConfig { timeout, ..config }, Messenger::bind(settings)?);
+    location::apply(&connection.cluster, location);
+    Ok(connection)
 }
 
 impl Connection {
@@ -127,45 +135,55 @@ impl Drop for Connection {
     }
 }
 
-/// Turns the waker that the machine knows into a notice that the task awaits.
-struct Woken(Notify);
+/// The waker that the machine knows. It notes the call, and wakes the task that drives the machine.
+struct Woken {
+    is_set: AtomicBool,
+    task: Waker,
+}
 
 impl Wake for Woken {
     fn wake(self: Arc<Woken>) {
-        self.0.notify_one();
+        self.is_set.store(true, Ordering::Release);
+        self.task.wake_by_ref();
     }
 }
 
 async fn drive(cluster: Cluster, transport: Rc<Transport>, clock: Clock) {
-    let woken = Arc::new(Woken(Notify::new()));
+    let task: Waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+    let woken = Arc::new(Woken { is_set: AtomicBool::new(false), task });
     let waker = Waker::from(woken.clone());
     let mut alarm = Alarm::new(clock);
-    let mut event = Some(ClientEvent::Tick { wall_ms: clock.wall_ms() });
-    loop {
-        for _ in 0..EVENTS_PER_TURN {
-            let Some(next) = event.take().or_else(|| transport.try_event().and_then(to_event))
-            else {
-                break;
-            };
-            if let ClientEvent::SessionClosed(session) = next
-                && let Some(osd) = transport::osd_of(session)
-            {
-                cluster.identify_session(session, osd);
-            }
-            cluster.set_waker(waker.clone());
-            let now = clock.now();
-            cluster.step(now, next);
-            transport.maintain(now);
-            carry_out(&cluster, &transport);
+    let step = |event: ClientEvent| {
+        if let ClientEvent::SessionClosed(session) = event
+            && let Some(osd) = transport::osd_of(session)
+        {
+            cluster.identify_session(session, osd);
         }
-        // Whom the events have woken comes first.
+        cluster.set_waker(waker.clone());
+        let now = clock.now();
+        cluster.step(now, event);
+        transport.maintain(now);
+        carry_out(&cluster, &transport);
+    };
+    step(ClientEvent::Tick { wall_ms: clock.wall_ms() });
+    loop {
+        // This is ready when other tasks need a turn although work is left.
+        poll_fn(|cx| {
+            for _ in 0..EVENTS_PER_TURN {
+                if woken.is_set.swap(false, Ordering::Acquire) {
+                    step(ClientEvent::Wake);
+                } else if let Poll::Ready(event) = pin!(transport.next_event()).poll(cx) {
+                    to_event(event).into_iter().for_each(step);
+                } else {
+                    ready!(pin!(alarm.wait(cluster.next_deadline())).poll(cx));
+                    step(ClientEvent::Tick { wall_ms: clock.wall_ms() });
+                    break;
+                }
+            }
+            Poll::Ready(())
+        })
+        .await;
         tokio::task::yield_now().await;
-        event = tokio::select! {
-            biased;
-            () = woken.0.notified() => Some(ClientEvent::Wake),
-            event = transport.next_event() => to_event(event),
-            () = alarm.wait(cluster.next_deadline()) => Some(ClientEvent::Tick { wall_ms: clock.wall_ms() }),
-        };
     }
 }
 

@@ -95,6 +95,8 @@ pub(crate) struct Call {
     pub(crate) sent_at: Instant,
     pub(crate) first_sent_at: Instant,
     pub(crate) attempts: u32,
+    /// The replica that got the first attempt, if one did.
+    pub(crate) replica: Option<OsdId>,
     /// Answers whose checksums did not hold.
     pub(crate) damaged: u32,
     /// What the last refusal said.
@@ -122,6 +124,7 @@ impl Call {
             sent_at: Instant::ZERO,
             first_sent_at: Instant::ZERO,
             attempts: 0,
+            replica: None,
             damaged: 0,
             refusal: String::new(),
             measured: 0,
@@ -132,5 +135,22 @@ impl Call {
     pub(crate) fn is_counted(&self) -> bool {
         matches!(self.ask, Ask::Object { .. } | Ask::Pg { .. })
             && matches!(self.owner, Owner::Future(_))
+    }
+}
+
+/// Names a call in an error.
+pub(super) fn what(ask: &Ask) -> String {
+    match ask {
+        Ask::Object { object, .. } => format!("the operation on object {object}"),
+        Ask::Pg { pg, .. } => format!("listing PG {pg}"),
+        Ask::PgAdmin { pg, admin } => format!("'{}' for PG {pg}", admin.command),
+        Ask::Osd { osd, admin } | Ask::OsdAt { osd, admin, .. } => {
+            format!("'{}' for {osd}", admin.command)
+        }
+        Ask::Monitors(_) => "the command to the monitors".into(),
+        Ask::Map(Epoch(0)) => "getting an osdmap".into(),
+        Ask::Map(epoch) => format!("waiting for osdmap {epoch}"),
+        Ask::FsMap(_) => "getting the fsmap".into(),
+        Ask::Sleep => "a pause".into(),
     }
 }

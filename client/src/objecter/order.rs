@@ -7,7 +7,7 @@ use nacre_wire::op::{ObjectOp, ObjectOpKind};
 /// The part of an object that a request reads or writes. Attributes and omap count as all of it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Footprint {
-    mutates: bool,
+    pub(super) mutates: bool,
     start: u64,
     end: u64,
 }

@@ -120,6 +120,17 @@ impl Objecter {
             return;
         };
         let code = ErrorCode::from_raw(reply.code);
+        if call.replica.is_some()
+            && (stale || call.attempts == 1)
+            && !matches!(code, ErrorCode::Ok | ErrorCode::NotFound)
+            && !nacre_types::wording::Phrase::Limit.is_in(&reply.message)
+        {
+            // Only the primary can say that a read has failed.
+            if !stale {
+                self.dispatch(now, seq, out);
+            }
+            return;
+        }
         if code == ErrorCode::TryAgain {
             // One that a former primary sent says nothing about the present one.
             if !stale && nacre_types::wording::Phrase::Limit.is_in(&reply.message) {

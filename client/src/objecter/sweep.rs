@@ -1,9 +1,10 @@
 //! Looking at all calls now and then: which have waited too long, for what, and which are sent
 //! again.
 
-use super::call::{Ask, Call, State};
+use super::call::{Ask, Call, State, what};
+use super::nearest::REPLICA_SILENCE_MAX;
 use super::pool_names::name_pool;
-use super::{Objecter, earliest, what};
+use super::{Objecter, earliest};
 use crate::ClientEffect;
 use crate::slot::Reply;
 use nacre_types::buggify;
@@ -18,6 +19,7 @@ impl Objecter {
     pub(super) fn sweep(&mut self, now: Instant, out: &mut Outbox<ClientEffect>) {
         self.next_retry = None;
         self.extend_queued(now);
+        self.nearest.expire(now);
         let mut again = Vec::new();
         let mut late = Vec::new();
         for (&seq, call) in &self.calls {
@@ -29,6 +31,13 @@ impl Objecter {
                 State::Backoff { until } if *until <= now => again.push(seq),
                 State::Backoff { until } => {
                     self.next_retry = earliest(self.next_retry, Some(*until))
+                }
+                State::Sent(Some(route)) if call.replica.is_some() && call.attempts == 1 => {
+                    let is_silent: bool = call.sent_at + REPLICA_SILENCE_MAX <= now;
+                    if is_silent {
+                        self.nearest.silent.insert(route.osd, now);
+                        again.push(seq);
+                    }
                 }
                 State::Sent(_) => {
                     let silence = RESEND_AFTER * (1 << call.attempts.saturating_sub(1).min(3));

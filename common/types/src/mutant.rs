@@ -338,6 +338,16 @@ mutants! {
     SharesIgnored "shares-ignored" "a busy OSD serves tenants in the order of arrival",
     #[cfg(feature = "mutants")]
     EventsNotMoved "events-not-moved" "a range that a split creates records no events",
+    #[cfg(feature = "mutants")]
+    ReplicaLeaseIgnored "replica-lease-ignored" "a replica serves reads without a lease",
+    #[cfg(feature = "mutants")]
+    ReplicaLeaseUnkept "replica-lease-unkept" "members do not remember a promise to a replica",
+    #[cfg(feature = "mutants")]
+    ReplicaLeaseForgotten "replica-lease-forgotten" "an OSD forgets at a restart that replicas may have leases",
+    #[cfg(feature = "mutants")]
+    ReplicaReadsUncommitted "replica-reads-uncommitted" "a replica shows a write that is not committed",
+    #[cfg(feature = "mutants")]
+    ReplicaPassesFence "replica-passes-fence" "a replica serves before it has the writes that preceded a fence",
 }
 
 /// Whether this is the bug that runs.

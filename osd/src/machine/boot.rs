@@ -213,6 +213,7 @@ impl<S: ObjectStore> Osd<S> {
         match self.core.phase {
             Phase::Up | Phase::Booting => {
                 self.core.phase = Phase::Stopping(now + self.core.config.tunables.stop_wait);
+                self.release_leases(now, out);
                 self.send_stopping(&Phrase::StoppedInOrder.to_string(), out);
             }
             Phase::Starting => self.stop_now("stopped before it was up".into(), false, out),

@@ -5,6 +5,7 @@ use super::boot::Phase;
 use crate::OsdEffect;
 use crate::objects::ops::{ReadCache, is_mutation};
 use crate::objects::{listing, rights};
+use crate::operations::replica_reads::is_replica_read;
 use crate::pg::state::pipeline::{ClientOp, Stage};
 use crate::stages::Stopwatch;
 use nacre_store::ObjectStore;
@@ -216,7 +217,11 @@ impl<S: ObjectStore> Osd<S> {
         let client = packet.request.client;
         rights::check_fence(&map, &from.entity, client, &object)?;
         let primary = map.pg(id).and_then(|place| place.primary());
-        if primary != Some(self.core.config.id) || !self.pgs.contains_key(&id) {
+        let me = self.core.config.id;
+        let is_up = self.core.phase == Phase::Up;
+        if !(primary == Some(me) || is_up && is_replica_read(&map, id, me, &message))
+            || !self.pgs.contains_key(&id)
+        {
             let text = match primary {
                 Some(primary) => {
                     format!("the primary of PG {id} is {primary}, by epoch {}", map.epoch())

@@ -76,6 +76,12 @@ impl Pg {
                 self.on_activated(ctx, self.me, &message);
             }
             PgPurpose::Activation => self.on_member_activation_durable(ctx),
+            PgPurpose::Holder { osd, sent_ns, duration } => {
+                if let Some(is_durable) = self.replica_reads.holders.get_mut(&osd) {
+                    *is_durable = true;
+                    self.on_lease(ctx, osd, sent_ns, duration);
+                }
+            }
             PgPurpose::Removal => return self.continue_removal(ctx),
             PgPurpose::Recovery(token) => self.recovery_on_committed(ctx, token),
             PgPurpose::Scrub(token) => self.scrub_on_committed(ctx, token),
@@ -107,8 +113,8 @@ impl Pg {
             return;
         }
         self.peering_tick(ctx);
+        self.lease_tick(ctx);
         if self.is_primary() {
-            self.lease_tick(ctx);
             self.resend_tick(ctx);
             self.watch.tick(ctx.now);
             self.watchers_tick(ctx);
@@ -136,6 +142,8 @@ impl Pg {
             }
             self.recovery_advance(ctx);
             self.coding_turn(ctx);
+            self.pump_all(ctx);
+        } else if !self.is_primary() {
             self.pump_all(ctx);
         }
         self.settle(ctx);

@@ -8,6 +8,7 @@ use super::dispatch::interval_of;
 use crate::OsdEffect;
 use crate::log::{Info, decode_version};
 use crate::pg::{Pg, PgContext, State};
+use crate::replication::lease::Served;
 use nacre_history::{Heads, attached};
 use nacre_store::ObjectStore;
 use nacre_types::{EntityKind, EntityName, Epoch, Instant, OsdId, Outbox, PgId, mutant};
@@ -289,19 +290,27 @@ impl<S: ObjectStore> Osd<S> {
             }
             Message::Lease(lease) => {
                 let duration = Duration::from_nanos(lease.duration_ns);
+                let served: Served = attached(&packet.data).unwrap_or_default();
                 for of in &lease.pgs {
                     on_pg(of.pg, of.interval, &|pg, ctx| {
+                        pg.count_served(&served);
                         pg.on_lease(ctx, osd, lease.sent_ns, duration);
                         pg.settle(ctx);
                     });
                 }
             }
             Message::LeaseAck(ack) => {
-                let heads: Heads = attached(&packet.data).unwrap_or_default();
+                let empty = || packet.data.is_empty().then(Heads::default);
+                let Some(heads) = attached(&packet.data).or_else(empty) else { return };
                 for of in &ack.pgs {
                     on_pg(of.pg, of.interval, &|pg, ctx| {
-                        if pg.is_behind(ctx, osd, decode_version(heads.pgs.get(&of.pg).copied())) {
+                        let version = decode_version(heads.pgs.get(&of.pg).copied());
+                        if pg.is_behind(ctx, osd, version) {
                             return;
+                        }
+                        if pg.members.primary() == Some(osd) {
+                            let end = decode_version(heads.primary_ends.get(&of.pg).copied());
+                            pg.on_primary_state(version, packet.epoch, end);
                         }
                         pg.on_lease_ack(ctx, osd, ack.sent_ns);
                         pg.settle(ctx);

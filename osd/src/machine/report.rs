@@ -5,6 +5,7 @@ use super::Osd;
 use super::boot::Phase;
 use crate::OsdEffect;
 use crate::log::encode_version;
+use crate::replication::lease::Served;
 use nacre_history::{Heads, attach};
 use nacre_store::ObjectStore;
 use nacre_types::wording::Phrase;
@@ -15,6 +16,7 @@ use nacre_wire::messages::{
 };
 use nacre_wire::{Address, Data};
 use prost::Message as _;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The monitors tell a cut link from a dead OSD only if they hear from it this often.
@@ -192,15 +194,41 @@ impl<S: ObjectStore> Osd<S> {
     /// Asks for the leases that are due and promises those that were asked for, in one message to
     /// each OSD.
     pub(crate) fn send_leases(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        if self.core.requests.leases.is_empty() && self.core.requests.promises.is_empty() {
+            return;
+        }
         let duration_ns = self.core.config.tunables.lease_duration.as_nanos() as u64;
         for (osd, pgs) in std::mem::take(&mut self.core.requests.leases) {
+            let mut served = Served::default();
+            for of in &pgs {
+                let pg = self.pgs.get_mut(&PgId::from_u64(of.pg));
+                pg.into_iter().for_each(|pg| pg.hand_over_reads(osd, &mut served));
+            }
             let packet = self.core.packet(Lease { pgs, sent_ns: now.0, duration_ns });
+            let packet = attach(packet, &served);
             self.core.ctx(now, out).send_osd(osd, packet);
         }
         for ((osd, sent_ns), pgs) in std::mem::take(&mut self.core.requests.promises) {
-            let head = |pg: u64| encode_version(self.pgs.get(&PgId::from_u64(pg))?.log.head());
+            let head =
+                |pg: u64| encode_version(self.pgs.get(&PgId::from_u64(pg))?.version_for(osd)?);
             let heads = pgs.iter().filter_map(|of| Some((of.pg, head(of.pg)?))).collect();
-            let packet = attach(self.core.packet(LeaseAck { pgs, sent_ns }), &Heads { pgs: heads });
+            let led = pgs.iter().filter_map(|of| self.pgs.get(&PgId::from_u64(of.pg)));
+            let led = led.filter(|pg| pg.is_primary());
+            let ends = led.filter_map(|pg| Some((pg.id.as_u64(), encode_version(pg.log.head())?)));
+            let heads = Heads { pgs: heads, primary_ends: ends.collect() };
+            let packet = attach(self.core.packet(LeaseAck { pgs, sent_ns }), &heads);
+            self.core.ctx(now, out).send_osd(osd, packet);
+        }
+    }
+
+    /// Gives up the leases that this OSD has as a replica, so that no PG waits for them to run out.
+    pub(crate) fn release_leases(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        let mut all: BTreeMap<OsdId, Lease> = BTreeMap::new();
+        for (osd, pg) in self.pgs.values_mut().flat_map(|pg| pg.release_lease()) {
+            all.entry(osd).or_default().pgs.push(pg);
+        }
+        for (osd, release) in all {
+            let packet = self.core.packet(release);
             self.core.ctx(now, out).send_osd(osd, packet);
         }
     }

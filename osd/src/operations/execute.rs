@@ -200,7 +200,12 @@ impl Pg {
         } else {
             queue.readers -= 1;
         }
-        if let Some(error) = failed {
+        if !self.is_primary() && (failed.is_some() || !self.is_whole_replica()) {
+            if let Some(error) = failed {
+                self.report_failed_read(ctx, &error);
+            }
+            self.fail(ctx, id, ErrorCode::TryAgain, "this copy is not whole: ask the primary");
+        } else if let Some(error) = failed {
             self.read_failed(ctx, id, &head, error);
         } else if write && self.ready_to_inherit(ctx, id) != Readiness::Ready {
             // What it is made of is on the move since: it asks again.
@@ -250,7 +255,7 @@ impl Pg {
     pub(super) fn store_failed(&mut self, ctx: &mut PgContext<'_>, id: u64, error: StoreError) {
         match &error {
             StoreError::Kv(_) => drop(ctx.requests.fatal.get_or_insert(error.to_string())),
-            StoreError::Corrupt(why) => {
+            StoreError::Corrupt(why) if self.is_primary() => {
                 if let Some(op) = self.pipeline.get(id) {
                     let object = op.object.head();
                     self.note_inconsistent(ctx, &object, why);

@@ -23,7 +23,7 @@ use nacre_wire::ErrorCode;
 use nacre_wire::op::ObjectOpKind;
 
 impl Pg {
-    /// A request that this OSD may serve: it is primary, and the sender is allowed to.
+    /// A request that this OSD may serve, as primary or replica, from a sender who is allowed to.
     pub(crate) fn admit(&mut self, ctx: &mut PgContext<'_>, op: ClientOp) {
         if let Some(id) = self.pipeline.id_of(op.request)
             && let Some(known) = self.pipeline.get_mut(id)
@@ -46,6 +46,7 @@ impl Pg {
             return self.refuse(ctx, &op, ErrorCode::TryAgain, &text);
         }
         if op.message.no_wait
+            && self.is_primary()
             && let Err(reason) = self.gate(ctx, op.write)
         {
             return self.refuse(
@@ -104,6 +105,9 @@ impl Pg {
     }
 
     pub(crate) fn pump(&mut self, ctx: &mut PgContext<'_>, head: &ObjectId) {
+        if !self.is_primary() {
+            return self.pump_replica(ctx, head);
+        }
         self.save_watchers(ctx, head);
         while let Some(queue) = self.pipeline.queue(head) {
             let Some(&id) = queue.waiting.front() else { break };

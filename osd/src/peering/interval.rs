@@ -68,7 +68,8 @@ impl Pg {
         self.trimming.restart();
         self.recovery_reset(ctx);
         self.lease.start_interval(ctx.now);
-        if !stays {
+        self.replica_reads = Default::default();
+        if !stays || !self.is_primary() {
             self.drop_all_ops(ctx);
         }
         self.reset_pipeline(ctx);

@@ -67,6 +67,7 @@ impl Pg {
             dirty: true,
             peering: Peering::new(now),
             lease: Lease::default(),
+            replica_reads: Default::default(),
             pipeline: Default::default(),
             writes: Default::default(),
             measured: Default::default(),
@@ -186,6 +187,9 @@ impl Pg {
         // The promises of this interval come after this is durable. Nobody promises anything to
         // itself.
         promised.extend(self.members.primary().map(|osd| osd.0));
+        if !nacre_types::mutant!(ReplicaLeaseForgotten) {
+            promised.extend(self.replica_reads.holders.keys().map(|osd| osd.0));
+        }
         promised.remove(&self.me.0);
         let record = MembershipRecord {
             promised: promised.into_iter().collect(),

@@ -6,18 +6,34 @@
 //! so do its members, should one of them lead next. Only durations cross the wire; clocks may drift
 //! by one part in 50.
 //!
+//! A replica that clients read from asks all other acting members for the same promise, and a new
+//! interval waits for it in the same way. The primary gives its own only while it could serve the
+//! reads itself, and all copies are whole. A request without a duration gives the lease up.
+//!
 //! A member promises only once it has recorded the interval, and with it whom it promises to: so
 //! after a restart it knows who may hold a promise of it, if not until when.
 
 use crate::pg::state::lease::Promise;
 use crate::pg::{Pg, PgContext, State};
+use crate::token::PgPurpose;
 use nacre_maps::OsdMap;
-use nacre_types::{Instant, OsdId, mutant};
+use nacre_types::{EVersion, Epoch, Instant, OsdId, mutant};
+use nacre_wire::Transaction;
 use nacre_wire::messages::PgInterval;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// Goes with a replica's `Lease` to a primary: the reads that it has served since the last one.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Served {
+    #[prost(btree_map = "uint64, uint64", tag = "1")]
+    pub reads_by_pg: BTreeMap<u64, u64>,
+    #[prost(btree_map = "uint64, uint64", tag = "2")]
+    pub bytes_by_pg: BTreeMap<u64, u64>,
+}
+
 impl Pg {
-    /// Primary: asks all acting members for another lease. All PGs of an OSD do so at the same
+    /// Asks all other acting members for another lease. All PGs of an OSD do so at the same
     /// times, so that one message to each other OSD is enough.
     pub(crate) fn renew_lease(&mut self, ctx: &mut PgContext<'_>) {
         let period = ctx.config.tunables.lease_interval.as_nanos() as u64;
@@ -35,17 +51,22 @@ impl Pg {
         matches!(self.state(), State::Activating { .. } | State::Active)
     }
 
+    fn wants_lease(&self) -> bool {
+        self.leads() || self.replica_reads.wanted_until.is_some()
+    }
+
     pub(crate) fn lease_tick(&mut self, ctx: &mut PgContext<'_>) {
-        if self.leads() && self.is_primary() && ctx.now >= self.lease.next_renewal() {
+        self.replica_reads.wanted_until.take_if(|until| *until <= ctx.now);
+        if self.wants_lease() && ctx.now >= self.lease.next_renewal() {
             self.renew_lease(ctx);
         }
     }
 
     pub(crate) fn lease_deadline(&self) -> Option<Instant> {
-        (self.leads() && self.members.acting.len() > 1).then_some(self.lease.next_renewal())
+        (self.wants_lease() && self.members.acting.len() > 1).then_some(self.lease.next_renewal())
     }
 
-    /// Member: promises, if the asker is the primary of this interval and that is written down.
+    /// Promises, if the asker is an acting member of this interval and that is written down.
     pub(crate) fn on_lease(
         &mut self,
         ctx: &mut PgContext<'_>,
@@ -53,21 +74,92 @@ impl Pg {
         sent_ns: u64,
         duration: Duration,
     ) {
-        if self.members.primary() != Some(from)
-            || from == self.me
-            || *self.state() != State::ReplicaActive
-        {
+        let is_for_replica: bool = self.members.primary() != Some(from);
+        if duration.is_zero() && is_for_replica {
+            self.replica_reads.holders.remove(&from);
+            return self.lease.release(from);
+        }
+        let is_willing: bool = match self.is_primary() {
+            true => self.lease.has_joined(from) && self.may_share_reads(ctx),
+            false => *self.state() == State::ReplicaActive,
+        };
+        if !is_willing || from == self.me || !self.members.is_acting(from) {
             return;
         }
         // Longer than configured here would stall a failover for as long as a peer likes.
         if duration > ctx.config.tunables.heartbeat_grace {
             return;
         }
-        self.lease.grant(ctx.now, from, duration);
+        if is_for_replica && self.replica_reads.holders.get(&from) != Some(&true) {
+            if self.replica_reads.holders.insert(from, false).is_none() {
+                let (mut t, what) =
+                    (Transaction::new(self.id), PgPurpose::Holder { osd: from, sent_ns, duration });
+                self.write_info(&mut t);
+                ctx.submit(self.id, self.interval(), what, t);
+            }
+            return;
+        }
+        if !(is_for_replica && mutant!(ReplicaLeaseUnkept)) {
+            self.lease.grant(ctx.now, from, duration);
+        }
         ctx.requests.promises.entry((from, sent_ns)).or_default().push(self.told_interval());
     }
 
+    fn may_share_reads(&self, ctx: &PgContext<'_>) -> bool {
+        let is_whole = |osd: &OsdId| self.peers.get(osd).is_none_or(|peer| peer.missing.is_empty());
+        self.gate(ctx, false).is_ok()
+            && self.missing.is_empty()
+            && self.replicas().iter().all(is_whole)
+            && self.scrub.errors() == 0
+            && self.scrub.run().is_none_or(|run| run.errors == 0)
+    }
+
+    /// The version that goes with a promise to `asker`. See `nacre_history::Heads`.
+    pub(crate) fn version_for(&self, asker: OsdId) -> Option<EVersion> {
+        match self.members.primary()? {
+            primary if primary == asker => Some(self.log.head()),
+            primary => (primary == self.me).then(|| self.writes.committed_to()),
+        }
+    }
+
+    /// A replica's share of the PG's reads goes into the statistics that the primary reports.
+    pub(crate) fn hand_over_reads(&mut self, to: OsdId, served: &mut Served) {
+        if self.members.primary() == Some(to) && self.pipeline.counters.read_ops > 0 {
+            let counters = std::mem::take(&mut self.pipeline.counters);
+            served.reads_by_pg.insert(self.id.as_u64(), counters.read_ops);
+            served.bytes_by_pg.insert(self.id.as_u64(), counters.read_bytes);
+        }
+    }
+
+    pub(crate) fn count_served(&mut self, served: &Served) {
+        let of = |all: &BTreeMap<u64, u64>| all.get(&self.id.as_u64()).copied().unwrap_or(0);
+        let counters = &mut self.pipeline.counters;
+        counters.read_ops = counters.read_ops.saturating_add(of(&served.reads_by_pg));
+        counters.read_bytes = counters.read_bytes.saturating_add(of(&served.bytes_by_pg));
+    }
+
+    /// Replica: what the primary says with its promise. `end` is that of its log, in `epoch`.
+    pub(crate) fn on_primary_state(&mut self, committed: EVersion, epoch: Epoch, end: EVersion) {
+        let known = &mut self.replica_reads;
+        known.committed_to = known.committed_to.max(committed);
+        if epoch > known.barrier.0 {
+            known.barrier = (epoch, end);
+        }
+    }
+
+    /// Replica: serves no more reads. Returns the members to tell, if it may have had a lease.
+    pub(crate) fn release_lease(&mut self) -> Vec<(OsdId, PgInterval)> {
+        self.replica_reads.wanted_until = None;
+        self.replica_reads.is_released = true;
+        let has_asked: bool = self.replica_reads.asked_in > Epoch::ZERO;
+        let others = self.members.acting.iter().filter(|&&osd| has_asked && osd != self.me);
+        others.map(|&osd| (osd, self.told_interval())).collect()
+    }
+
     pub(crate) fn on_lease_ack(&mut self, ctx: &mut PgContext<'_>, from: OsdId, sent_ns: u64) {
+        if self.replica_reads.wanted_until.is_some() {
+            return self.lease.acknowledge(from, Instant(sent_ns).min(ctx.now));
+        }
         if !self.is_primary() || !self.leads() {
             return;
         }

@@ -74,6 +74,9 @@ impl Pg {
         };
         let trim_to = message.trim_to.map(|version| decode_version(Some(version)));
         self.writes.committed(decode_version(message.committed_to));
+        let known = &mut self.replica_reads.committed_to;
+        *known = (*known).max(decode_version(message.committed_to));
+        self.refuse_overtaken_reads(ctx, &entries);
         let object = entries[0].object.head();
         if bare {
             self.note_not_applied(ctx, &mut transaction, &entries);

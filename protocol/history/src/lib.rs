@@ -184,11 +184,15 @@ pub struct EntryDigest {
     pub crc: u32,
 }
 
-/// Goes with a `LeaseAck`: where the replica's logs end, by PG.
+/// Goes with a `LeaseAck`: by PG, a version that the receiver's log must contain. That is the end of
+/// a replica's log, or what a primary knows to be committed.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Heads {
     #[prost(btree_map = "uint64, message", tag = "1")]
     pub pgs: BTreeMap<u64, Version>,
+    /// From a primary: where its logs end.
+    #[prost(btree_map = "uint64, message", tag = "2")]
+    pub primary_ends: BTreeMap<u64, Version>,
 }
 
 /// An OSD's history.

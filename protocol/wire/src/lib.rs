@@ -7,6 +7,7 @@
 //! message kinds are refused by name.
 
 pub mod bulk;
+mod data_read;
 pub mod errno;
 mod error;
 pub mod frame;

@@ -220,6 +220,17 @@ impl SimCluster {
         let config = self.client_config(id, seed);
         let node = SimNode::Client(Box::new(ClientNode::new(config)));
         self.world.start(id, node);
+        if self.world.options.near {
+            self.place_client(id, seed as usize % self.world.options.osds);
+        }
+    }
+
+    /// Tells a client that it runs on the host of an OSD.
+    pub fn place_client(&mut self, id: NodeId, osd: usize) {
+        let host = format!("h{}", crate::growth::host_of(&self.world.options, osd));
+        if let Some(client) = self.world.nodes.get_mut(&id).and_then(|slot| slot.node.client()) {
+            client.cluster.set_location(vec![("host".into(), host)]);
+        }
     }
 
     /// Of another run than any before.

@@ -184,6 +184,18 @@ enum Way {
 fn way(bug: Mutant) -> Way {
     match bug {
         Mutant::LeaseIgnored => Way::Scenario(include_str!("../../scenarios/f20-stale-read.txt")),
+        Mutant::ReplicaLeaseIgnored | Mutant::ReplicaLeaseUnkept => {
+            Way::Scenario(include_str!("../../scenarios/f20-replica-cut-off.txt"))
+        }
+        Mutant::ReplicaLeaseForgotten => {
+            Way::Scenario(include_str!("../../scenarios/f20-replica-outlasts-a-restart.txt"))
+        }
+        Mutant::ReplicaPassesFence => {
+            Way::Scenario(include_str!("../../scenarios/f20-replica-behind-a-fence.txt"))
+        }
+        Mutant::ReplicaReadsUncommitted => {
+            Way::Scenario(include_str!("../../scenarios/f20-replica-uncommitted.txt"))
+        }
         Mutant::LimitPerOsd | Mutant::LimitAwaitsDead => Way::Probe(qos::limit_holds),
         Mutant::SharesIgnored => Way::Probe(qos::tenants_take_turns),
         Mutant::UnseenShown => {

@@ -99,4 +99,8 @@ impl Node for SimNode {
     fn serves_reads(&self, pg: PgId, now: Instant) -> bool {
         self.inner().serves_reads(pg, now)
     }
+
+    fn replica_head(&self, pg: PgId, now: Instant) -> Option<nacre_types::EVersion> {
+        self.inner().replica_head(pg, now)
+    }
 }

@@ -205,6 +205,8 @@ pub struct Options {
     pub erasure: bool,
     /// With `erasure`: no fault strikes, but all shards keep moving within three racks.
     pub racks: bool,
+    /// Each client is on the host of some OSD, and reads from the nearest replica.
+    pub near: bool,
     pub plant: Plant,
     pub work: Work,
     /// Bytes of every OSD's disk.
@@ -405,6 +407,7 @@ impl Options {
             dead_disk: false,
             erasure: false,
             racks: false,
+            near: false,
             plant: Plant::Nothing,
             work: Work::REGISTERS,
             disk_bytes: 64 << 20,
@@ -427,7 +430,7 @@ impl Options {
         let work = Work { subvolumes: rng.chance(1, 8), ..work };
         let faults = Faults { split: rng.chance(1, 4), ..faults };
         let faults = Faults { plans: rng.chance(1, 6) && !faults.full, ..faults };
-        Options { faults, work, lag_max, ..swarm }.within_budget()
+        Options { faults, work, lag_max, near: rng.chance(1, 2), ..swarm }.within_budget()
     }
 
     /// [`Options::draw`], and what was added first.
@@ -495,7 +498,7 @@ impl Options {
             return crate::dead_disk::shape(self);
         }
         if self.restores {
-            return crate::restores::shape(self);
+            return crate::restores::shape(Options { near: false, ..self });
         }
         if self.movement {
             self = crate::movement::shape(self);
@@ -550,6 +553,7 @@ impl Options {
                 self.racks = number()? != 0;
                 self.erasure |= self.racks;
             }
+            "near" => self.near = number()? != 0,
             "restores" => self.restores = number()? != 0,
             "movement" => self.movement = number()? != 0,
             "safety" => self.safety = Duration::from_secs(number()?),

@@ -14,7 +14,8 @@
 //! cut NODE... | NODE...            both ways, the left from the right; `*` for all others
 //! heal
 //! wait SECONDS
-//! CLIENT write OBJECT NUMBER       answered within a minute
+//! CLIENT near NODE                 it is on that OSD's host
+//! CLIENT write OBJECT NUMBER       answered within a minute, or `within SECONDS`
 //! CLIENT writes OBJECT NUMBER      nobody waits for the answer
 //! CLIENT read OBJECT is NUMBER     likewise
 //! CLIENT read OBJECT is not NUMBER within SECONDS   no answer will do
@@ -208,19 +209,26 @@ impl Scenario {
                     return Err("it was marked down".into());
                 }
             }
+            [client, "near", node] => {
+                let NodeId::Osd(at) = self.node(node)? else { return Err("not an OSD".into()) };
+                self.cluster.place_client(self.node(client)?, at);
+            }
             [client, "writes", object, number] => {
                 let id = number.parse().map_err(|_| "not a number")?;
                 self.begin(client, object, Action::WriteFull(id), PATIENCE)?;
             }
-            [client, "write", object, number] => {
+            [client, "write", object, number] | [client, "write", object, number, "within", _] => {
                 let id = number.parse().map_err(|_| "not a number")?;
-                let answer = self.perform(client, object, Action::WriteFull(id), PATIENCE)?;
+                let patience = words.get(5).map_or(Ok(PATIENCE), |time| seconds(time))?;
+                let answer = self.perform(client, object, Action::WriteFull(id), patience)?;
                 if answer != Answer::Done {
                     return Err(format!("answered {answer:?}"));
                 }
             }
-            [client, "read", object, "is", number] => {
-                let answer = self.perform(client, object, Action::Read, PATIENCE)?;
+            [client, "read", object, "is", number]
+            | [client, "read", object, "is", number, "within", _] => {
+                let patience = words.get(6).map_or(Ok(PATIENCE), |time| seconds(time))?;
+                let answer = self.perform(client, object, Action::Read, patience)?;
                 let id = number.parse().map_err(|_| "not a number")?;
                 if answer != Answer::Content(Some(vec![id])) {
                     return Err(format!("it is {answer:?}"));

@@ -88,6 +88,10 @@ pub trait Node {
     fn serves_reads(&self, _pg: PgId, _now: Instant) -> bool {
         false
     }
+    /// The end of its log, if it would serve reads of that PG as a replica at that instant.
+    fn replica_head(&self, _pg: PgId, _now: Instant) -> Option<nacre_types::EVersion> {
+        None
+    }
 }
 
 /// One run of a node in the world: its process, its clock, and what waits for it while it is

@@ -199,6 +199,11 @@ const QUICK: &[&str] = &[
     "limit-per-osd",
     "limit-awaits-dead",
     "shares-ignored",
+    "replica-lease-ignored",
+    "replica-lease-unkept",
+    "replica-lease-forgotten",
+    "replica-reads-uncommitted",
+    "replica-passes-fence",
 ];
 
 /// Defines one test for each share of `QUICK`, so that the shares run in parallel.

@@ -93,6 +93,7 @@ features! {
     3 KeyRotation "Replacing the CA and credentials while they are in use"
     3 Qos "Limits on IOPS and bandwidth"
     3 S3Teams "S3 users, roles, single sign-on, notifications and websites"
+    3 ReplicaReads "Reading from the nearest replica"
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! `replication::lease` says what leases are for and carries them between OSDs. A promise is never
 //! forgotten before it has run out, whoever leads meanwhile.
 
-use nacre_types::{Instant, OsdId, mutant};
+use nacre_types::{EVersion, Epoch, Instant, OsdId, mutant};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -20,6 +20,25 @@ pub struct Lease {
     prior: BTreeMap<OsdId, Vec<Promise>>,
     /// Member: until when, and to whom, this OSD has promised.
     granted: Vec<Promise>,
+}
+
+/// What a copy knows in this interval about reads from replicas.
+#[derive(Debug, Default)]
+pub(crate) struct ReplicaReads {
+    /// It renews its lease until then.
+    pub wanted_until: Option<Instant>,
+    /// By the primary's word, all members have the log up to here.
+    pub committed_to: EVersion,
+    /// The newest epoch in which the primary has promised, and where its log ended then.
+    pub barrier: (Epoch, EVersion),
+    /// The epoch of the last request for a lease that a read has caused.
+    pub asked_in: Epoch,
+    /// The OSD is stopping, and has given up its lease.
+    pub is_released: bool,
+    /// A read has failed, and the primary was asked for a deep scrub.
+    pub has_asked_for_scrub: bool,
+    /// The other replicas that have asked for a promise, and whether that is on the disk yet.
+    pub holders: BTreeMap<OsdId, bool>,
 }
 
 /// Not to help another primary than `holder` before `end`; to whom it was given may not be known.
@@ -75,6 +94,11 @@ impl Lease {
         let end = now + with_drift(duration);
         self.granted.retain(|promise| promise.end > now);
         Promise { holder: Some(to), end }.join(&mut self.granted);
+    }
+
+    /// `holder` has given up its lease.
+    pub(crate) fn release(&mut self, holder: OsdId) {
+        self.granted.retain(|promise| promise.holder != Some(holder));
     }
 
     /// This OSD's promises that still run.

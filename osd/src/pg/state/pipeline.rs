@@ -186,7 +186,7 @@ impl Pipeline {
         self.next += 1;
         op.stage = Stage::Queued;
         self.requests.insert(op.request, id);
-        self.queue_of(&op.object.head()).waiting.push_back(id);
+        self.objects.entry(op.object.head()).or_default().waiting.push_back(id);
         self.ops.insert(id, op);
     }
 
@@ -194,7 +194,11 @@ impl Pipeline {
     pub fn remove(&mut self, id: u64) -> Option<ClientOp> {
         let op = self.ops.remove(&id)?;
         self.requests.remove(&op.request);
-        self.leave_queue(&op.object.head(), id);
+        if op.object.snap == nacre_types::SnapId::HEAD {
+            self.leave_queue(&op.object, id);
+        } else {
+            self.leave_queue(&op.object.head(), id);
+        }
         Some(op)
     }
 

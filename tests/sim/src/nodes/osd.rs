@@ -406,10 +406,20 @@ impl Node for OsdNode {
 
     fn serves_reads(&self, pg: PgId, now: Instant) -> bool {
         let (map, duration) = (self.osd.map(), self.osd.config().tunables.lease_duration);
-        // Until it learns of a split, it serves the child's objects from the parent.
-        let pg_num = map.pool(pg.pool).map_or(1, |pool| pool.pg_num);
+        self.serving(pg).is_some_and(|pg| pg.serves_reads_at(now, map, duration))
+    }
+
+    fn replica_head(&self, pg: PgId, now: Instant) -> Option<nacre_types::EVersion> {
+        let duration = self.osd.config().tunables.lease_duration;
+        Some(self.serving(pg).filter(|pg| pg.serves_replica_reads_at(now, duration))?.log.head())
+    }
+}
+
+impl OsdNode {
+    /// Until it learns of a split, it serves the child's objects from the parent.
+    fn serving(&self, pg: PgId) -> Option<&nacre_osd::pg::Pg> {
+        let pg_num = self.osd.map().pool(pg.pool).map_or(1, |pool| pool.pg_num);
         let seed = nacre_types::stable_mod(pg.seed, pg_num, pg_num.next_power_of_two() - 1);
-        let pg = PgId::new(pg.pool, seed);
-        !self.ended && self.osd.pg(pg).is_some_and(|pg| pg.serves_reads_at(now, map, duration))
+        self.osd.pg(PgId::new(pg.pool, seed)).filter(|_| !self.ended)
     }
 }

@@ -277,7 +277,9 @@ impl Scenario {
                 };
                 self.reads(client, object, &[content(a)?, content(b)?])?;
             }
-            [client, "read", object, "is", ref ids @ ..] if ids.len() > 1 && ids[0] != "not" => {
+            [client, "read", object, "is", ref ids @ ..]
+                if ids.len() > 1 && ids[0] != "not" && ids[1] != "within" =>
+            {
                 let ids = ids.iter().map(|id| number(id)).collect::<Result<Vec<u64>, _>>()?;
                 self.reads(client, object, &[Some(ids)])?;
             }

@@ -34,6 +34,16 @@ impl<N: Node> World<N> {
         }
     }
 
+    /// A write is acknowledged only when every replica that serves reads has it.
+    fn watch_replicas(&mut self, pg: PgId, version: EVersion) {
+        let lacks = |slot: &Slot<N>| {
+            slot.node.replica_head(pg, slot.clock.local(self.now)).is_some_and(|it| it < version)
+        };
+        if let Some((id, _)) = self.nodes.iter().find(|(_, slot)| lacks(slot)) {
+            self.fail(format!("lease safety: {id} serves reads of {pg} without {version}"));
+        }
+    }
+
     /// Every acknowledged write passes the checker of single writers.
     pub(super) fn watch_writes(&mut self, from: NodeId, to: &Address, packet: &Packet) {
         match (from, &packet.message, packet.pg) {
@@ -77,6 +87,7 @@ impl<N: Node> World<N> {
                     return;
                 }
                 let version = EVersion { epoch: Epoch(version.epoch), seq: version.seq };
+                self.watch_replicas(pg, version);
                 let osd = OsdId(at as u32);
                 if let Err(why) = self.one_writer.acknowledged(pg, version, packet.request, osd) {
                     self.fail(why);

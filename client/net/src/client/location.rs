@@ -1,0 +1,78 @@
+//! Where a client is in the CRUSH hierarchy, which decides the replica that it reads from.
+
+use crate::host::host_name;
+use nacre_client::Cluster;
+use std::io;
+use std::time::Duration;
+
+const VARIABLE: &str = "NACRE_CRUSH_LOCATION";
+/// The check of a location ends after this, because a client that was dropped gets no map.
+const MAP_WAIT: Duration = Duration::from_secs(60);
+
+/// Pairs of a bucket's type and name.
+type Location = Vec<(String, String)>;
+
+/// Gives a client its location. By default, that is the host which has this machine's name.
+pub(super) fn apply(cluster: &Cluster, given: Option<Location>) {
+    let Some(location) = given else {
+        return cluster.set_location(vec![("host".into(), host_name())]);
+    };
+    cluster.set_location(location.clone());
+    let cluster: Cluster = cluster.clone();
+    tokio::task::spawn_local(async move {
+        let Ok(Ok(map)) = tokio::time::timeout(MAP_WAIT, cluster.osdmap()).await else { return };
+        for (kind, name) in location {
+            let bucket = map.crush().bucket_by_name(&name);
+            if bucket.is_none_or(|it| map.crush().type_name(it.type_id) != Some(&kind)) {
+                tracing::warn!(
+                    "{VARIABLE} names {kind}={name}, which is near to no OSD: `nacre osd tree` \
+                     shows the buckets"
+                );
+            }
+        }
+    });
+}
+
+pub(super) fn from_env() -> io::Result<Option<Location>> {
+    let Some(value) = std::env::var_os(VARIABLE).filter(|value| !value.is_empty()) else {
+        return Ok(None);
+    };
+    value.to_str().and_then(parse).map(Some).ok_or_else(|| {
+        let text = format!(
+            "{VARIABLE} is {value:?}: set it to CRUSH buckets such as \"host=a zone=east\", or to \
+             none"
+        );
+        io::Error::new(io::ErrorKind::InvalidInput, text)
+    })
+}
+
+fn parse(text: &str) -> Option<Location> {
+    if text.trim() == "none" {
+        return Some(Vec::new());
+    }
+    let pair = |word: &str| {
+        let (kind, name) = word.split_once('=')?;
+        (!kind.is_empty() && !name.is_empty() && !name.contains('='))
+            .then(|| (kind.to_owned(), name.to_owned()))
+    };
+    let words = text.split(|c: char| c.is_whitespace() || c == ',' || c == ';');
+    let pairs: Option<Vec<_>> = words.filter(|word| !word.is_empty()).map(pair).collect();
+    pairs.filter(|pairs| !pairs.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse;
+
+    #[test]
+    fn a_location_is_pairs_or_none() {
+        let pairs = vec![("host".into(), "a".into()), ("zone".into(), "e-1".into())];
+        for text in ["host=a zone=e-1", " host=a, zone=e-1\r\n", "host=a;zone=e-1"] {
+            assert_eq!(parse(text), Some(pairs.clone()));
+        }
+        assert_eq!(parse("none"), Some(vec![]));
+        for text in ["a", "host=", "=a", "host=a=b", " ", "host=a none"] {
+            assert_eq!(parse(text), None, "{text}");
+        }
+    }
+}
