@@ -1,11 +1,12 @@
 //! What one block request costs in Nacre and in `floor`, the least program that does the same job.
 //!
 //! `perf` counts the kernel's events at full speed. Then the servers restart under callgrind, which
-//! counts instructions and allocations. A run without duration is subtracted from each count, which
-//! removes the client's start. `$NACRE_FLOOR` names a build of `floor` to use instead of compiling one.
+//! counts instructions and allocations. A short run that is followed by idle time is subtracted from each
+//! count, which removes the client's start, its handshakes and the servers' timers. `$NACRE_FLOOR` names a build of `floor` to use instead of compiling one.
 
 mod tools;
 
+use super::ageing::LOADS;
 use super::side::{IMAGE, Load, Nacre};
 use super::{Args, number};
 use anyhow::Context as _;
@@ -20,17 +21,10 @@ use tools::Tool;
 
 const MARKER: &str = "NACRE_COUNTS_NAMESPACE";
 const START_TIMEOUT: Duration = Duration::from_secs(300);
+/// The part of the subtracted run that has requests. It must last until the bulk connections are open.
+const SHORT_SHARE: f64 = 0.4;
 /// The first is the primary's. The namespace has no other user of them.
 const FLOOR_PORTS: [&str; 3] = ["7001", "7002", "7003"];
-
-const LOADS: [Load; 6] = [
-    Load { rw: "randread", block: 4096, depth: 1 },
-    Load { rw: "randread", block: 4096, depth: 32 },
-    Load { rw: "randwrite", block: 4096, depth: 1 },
-    Load { rw: "randwrite", block: 4096, depth: 32 },
-    Load { rw: "read", block: 1 << 20, depth: 16 },
-    Load { rw: "write", block: 1 << 20, depth: 16 },
-];
 
 /// A server that is killed when this is dropped.
 struct Server(Child);
@@ -38,7 +32,8 @@ struct Server(Child);
 impl Server {
     fn start(tool: Tool, folder: &Path, command: &Command) -> anyhow::Result<Server> {
         let mut command: Command = tool.server(folder, command);
-        Ok(Server(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?))
+        command.env("NACRE_LOG", "error");
+        Ok(Server(command.stdout(Stdio::null()).spawn()?))
     }
 }
 
@@ -58,20 +53,21 @@ fn count(
 ) -> anyhow::Result<()> {
     let pids: Vec<u32> = servers.iter().map(|server| server.0.id()).collect();
     // Under callgrind, large writes make the OSDs miss their timeouts.
-    for load in LOADS.iter().filter(|load| load.block < 1 << 20 || matches!(tool, Tool::Perf)) {
-        let turn = |seconds: f64| -> anyhow::Result<(f64, Vec<f64>)> {
-            let (report, counts) = tool.count(folder, &pids, &client(load, seconds))?;
+    for load in LOADS.iter().rev().filter(|load| load.block < 1 << 20 || matches!(tool, Tool::Perf))
+    {
+        let turn = |busy: f64, idle: f64| -> anyhow::Result<(f64, Vec<f64>)> {
+            let (report, counts) = tool.count(folder, &pids, &client(load, busy), idle)?;
             Ok((number(&serde_json::from_str(&report)?, "/ops")?, counts))
         };
         // Shorter turns fill the caches, and show how long enough requests take.
         let (wanted, mut seconds) = (if load.block < 1 << 20 { 3000.0 } else { 64.0 }, seconds);
         let (many, all) = loop {
-            match turn(seconds)? {
+            match turn(seconds, 0.0)? {
                 (many, all) if many >= wanted => break (many, all),
                 (many, _) => seconds *= (1.2 * wanted / many).min(20.0),
             }
         };
-        let (few, start) = turn(0.0)?;
+        let (few, start) = turn(seconds * SHORT_SHARE, seconds * (1.0 - SHORT_SHARE))?;
         let each = all.iter().zip(start).map(|(all, start)| (all - start) / (many - few));
         let cells: String = each.map(|count| format!("{count:14.1}")).collect();
         println!("{name:6}{:30}{cells}", load.name());
@@ -93,7 +89,7 @@ fn count_nacre(nacre: &Nacre, run: (Tool, &Path, f64)) -> anyhow::Result<()> {
         command
     };
     // The monitor may still show the PGs of the last start as clean, but a write needs all OSDs.
-    wait_for("a write", START_TIMEOUT, || Ok(client(&LOADS[3], 0.0).output()?.status.success()))?;
+    wait_for("a write", START_TIMEOUT, || Ok(client(&LOADS[0], 0.0).output()?.status.success()))?;
     nacre.0.wait_clean(START_TIMEOUT)?;
     count("Nacre", run, &osds, client)
 }
@@ -127,6 +123,7 @@ pub fn measure(args: &Args) -> anyhow::Result<()> {
         let mut inside: Command = Command::new("unshare");
         inside.arg("--net").arg(std::env::current_exe()?).args(std::env::args_os().skip(1));
         inside.env(MARKER, "1").env("NACRE_BIN", tool::nacre()).env("NACRE_FLOOR", floor);
+        inside.env("NACRE_LOCAL_SOCKET", "off");
         return Err(inside.exec().into());
     }
     run(Command::new("ip").args(["link", "set", "lo", "up", "mtu", "1500"]))?;

@@ -53,6 +53,8 @@ fn compare(options: &Options) -> anyhow::Result<ExitCode> {
         for cell in &options.cells {
             println!("\n{}, MTU {mtu} (at {} s)", cell.title, began.elapsed().as_secs());
             results.begin(mtu, cell, &options.command());
+            let _delay =
+                (cell.delay_us > 0).then(|| namespace::Delay::start(cell.delay_us)).transpose()?;
             for (system, rounds) in measure_cell(cell, &mut clusters, options) {
                 failed |= rounds.is_err();
                 results.record(mtu, cell, system, &rounds);

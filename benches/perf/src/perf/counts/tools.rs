@@ -91,12 +91,14 @@ impl Tool {
         }
     }
 
-    /// Runs `client`. Returns its output, and the counts of all processes in the order of the titles.
+    /// Runs `client`, and leaves the servers idle for some seconds. Returns its output, and the
+    /// counts of all processes in the order of the titles.
     pub fn count(
         self,
         folder: &Path,
         servers: &[u32],
         client: &Command,
+        idle_seconds: f64,
     ) -> anyhow::Result<(String, Vec<f64>)> {
         let pids: Vec<String> = servers.iter().map(u32::to_string).collect();
         let own = folder.join("count.client");
@@ -104,14 +106,19 @@ impl Tool {
             let vgdb = |pid| run(Command::new("vgdb").args([&format!("--pid={pid}"), word]));
             pids.iter().try_for_each(|pid| vgdb(pid).map(drop))
         };
+        let then_idle = |client: &Command| {
+            let mut shell: Command = Command::new("sh");
+            shell.args(["-c", &format!(r#""$@" && sleep {idle_seconds}"#), "sh"]);
+            around(shell, client)
+        };
         let report: String = match self {
             Tool::Perf => {
                 let (all, client) = (folder.join("count.servers"), perf(&own, &[], client));
-                run(&mut perf(&all, &["-p", &pids.join(",")], &client))?
+                run(&mut perf(&all, &["-p", &pids.join(",")], &then_idle(&client)))?
             }
             Tool::Callgrind => {
                 tell("zero")?;
-                let report: String = run(&mut callgrind(&own, client))?;
+                let report: String = run(&mut then_idle(&callgrind(&own, client)))?;
                 tell("dump").map(|()| report)?
             }
         };

@@ -6,9 +6,10 @@
 use super::options::Options;
 use super::run_in;
 use anyhow::{Context as _, ensure};
+use std::io::Read as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Child, Command, ExitCode, Stdio};
 
 const MARKER: &str = "NACRE_PEERS_NAMESPACE";
 
@@ -39,6 +40,8 @@ pub fn run_inside(words: &[&str], options: &Options) -> anyhow::Result<ExitCode>
     command.args(["perf", "peers"]).args(words).arg("--nacre").arg(nacre);
     command.env("TMPDIR", data.path()).env("HOME", data.path());
     command.env(MARKER, "1").env("AWS_EC2_METADATA_DISABLED", "true");
+    command.env("NACRE_LOCAL_SOCKET", if options.is_local { "on" } else { "off" });
+    command.env("NACRE_CRUSH_LOCATION", if options.is_local { "host=dev-0" } else { "none" });
     // In its own process group, the supervisor survives Ctrl-C.
     let mut child = command.process_group(0).stdin(Stdio::piped()).spawn()?;
     let _open_until_exit = child.stdin.take();
@@ -54,8 +57,26 @@ pub fn exit_with_parent() {
 }
 
 pub fn set_mtu(mtu: u32) -> anyhow::Result<()> {
-    let root = Path::new("/");
-    run_in(root, &format!("ip link set lo up mtu {mtu}"))?;
-    // Without quickack, each small GET from Garage waits 40 ms for a delayed ACK.
-    run_in(root, "ip route replace local 127.0.0.1 dev lo table local quickack 1").map(drop)
+    run_in(Path::new("/"), &format!("ip link set lo up mtu {mtu}")).map(drop)
+}
+
+/// Delays all packets until it is dropped.
+pub struct Delay(Child);
+
+impl Delay {
+    pub fn start(microseconds: u32) -> anyhow::Result<Delay> {
+        let mut command: Command = Command::new(crate::root().join("benches/peers/delay"));
+        command.arg(microseconds.to_string()).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut delay = Delay(command.spawn()?);
+        let output = delay.0.stdout.as_mut().context("no output")?;
+        output.read_exact(&mut [0; 6]).context("a delay needs python3, tc and /dev/net/tun")?;
+        Ok(delay)
+    }
+}
+
+impl Drop for Delay {
+    /// Waiting closes the child's input first, which ends it.
+    fn drop(&mut self) {
+        let _ = self.0.wait();
+    }
 }

@@ -1,6 +1,6 @@
 //! The command line of `perf peers`, and the sizes that follow from it.
 
-use super::cells::{self, CELLS, CODED_CELLS, Cell, Workload};
+use super::cells::{self, CELLS, CODED_CELLS, Cell, DELAYED_CELLS, LOCAL_CELLS, Workload};
 use super::objects::Size;
 use super::systems::System;
 use anyhow::{Context as _, bail, ensure};
@@ -14,8 +14,10 @@ const USAGE: &str = "\
 usage: cargo xtask perf peers [OPTION]...    measure; needs root, and stores data in $TMPDIR
        cargo xtask perf peers --publish DIR  put the results of --out into the performance page
   --nacre PROGRAM     the binary to measure (default: $NACRE_BIN, or a new release build)
-  --baseline PROGRAM  a second Nacre binary to measure
+  --baseline PROGRAM  a second Nacre binary to measure; both then run `image bench`, not fio
   --pools coded       as the first option: the coded cells and peers, on four OSDs
+  --path local        as the first option: reads from a replica on the client's host
+  --path delayed      as the first option: 0.2 ms and 2 ms of delay in each direction
   --cells TEXT,...    only cells whose name contains one of these, such as s3 or 1m
   --peers NAME,...    only these peers, or none; ceph-secure runs at the smallest MTU only
   --mtu BYTES,...     default: 1500,9000
@@ -42,6 +44,7 @@ pub struct Options {
     pub duration: Duration,
     pub scale: u32,
     pub is_coded: bool,
+    pub is_local: bool,
     pub settings: Vec<String>,
     pub out: Option<PathBuf>,
     peers: Vec<System>,
@@ -81,6 +84,14 @@ impl Options {
                 ensure!(value == "coded" && self.portable.is_empty(), "{}", usage());
                 (self.is_coded, self.peers) = (true, System::CODED_PEERS.into());
                 self.cells = CODED_CELLS.iter().collect();
+            }
+            "--path" => {
+                (self.is_local, self.peers) = (value == "local", vec![System::Ceph]);
+                self.cells = match (value, self.portable.is_empty()) {
+                    ("local", true) => LOCAL_CELLS.iter().collect(),
+                    ("delayed", true) => DELAYED_CELLS.iter().collect(),
+                    _ => bail!("{}", usage()),
+                };
             }
             "--cells" => {
                 for text in items() {

@@ -26,8 +26,8 @@ pub enum System {
     Seaweed,
     CephCoded4k,
     CephCoded64k,
-    /// Nacre through fio and the libraries beside its binary, without and with their cache.
-    Librbd,
+    /// Nacre through its own command, instead of fio and the libraries beside its binary.
+    ImageBench,
     LibrbdCached,
     CephCached,
 }
@@ -36,7 +36,7 @@ impl System {
     pub const PEERS: [System; 6] =
         [Self::Ceph, Self::CephSecure, Self::Minio, Self::MinioNodes, Self::Garage, Self::Seaweed];
 
-    pub const ON_REQUEST: [System; 3] = [Self::Librbd, Self::LibrbdCached, Self::CephCached];
+    pub const ON_REQUEST: [System; 3] = [Self::ImageBench, Self::LibrbdCached, Self::CephCached];
     pub const CODED_PEERS: [System; 3] = [Self::CephCoded4k, Self::CephCoded64k, Self::MinioNodes];
 
     pub fn all() -> impl Iterator<Item = System> {
@@ -68,7 +68,7 @@ impl System {
             Self::Seaweed => ("seaweedfs", "SeaweedFS"),
             Self::CephCoded4k => ("ceph-4k", "Ceph EC (4 KiB)"),
             Self::CephCoded64k => ("ceph-64k", "Ceph EC (64 KiB)"),
-            Self::Librbd => ("librbd", "Nacre (fio)"),
+            Self::ImageBench => ("image-bench", "Nacre (its bench)"),
             Self::LibrbdCached => ("librbd-cached", "Nacre (cached)"),
             Self::CephCached => ("ceph-cached", "Ceph (cached)"),
         }
@@ -80,13 +80,13 @@ impl System {
             Self::Minio | Self::MinioNodes | Self::Garage => service == "s3",
             Self::Seaweed => service != "block",
             Self::CephCoded4k | Self::CephCoded64k => service == "block",
-            Self::Librbd | Self::LibrbdCached | Self::CephCached => service == "block",
+            Self::ImageBench | Self::LibrbdCached | Self::CephCached => service == "block",
         }
     }
 
     fn nacre_program(self, options: &Options) -> Option<&Path> {
         match self {
-            Self::Nacre | Self::Librbd | Self::LibrbdCached => options.nacre.as_deref(),
+            Self::Nacre | Self::ImageBench | Self::LibrbdCached => options.nacre.as_deref(),
             Self::Baseline => options.baseline.as_deref(),
             _ => None,
         }
@@ -94,7 +94,7 @@ impl System {
 
     fn start_command(self, options: &Options) -> Command {
         let (script, args) = match self {
-            Self::Nacre | Self::Librbd | Self::LibrbdCached => {
+            Self::Nacre | Self::ImageBench | Self::LibrbdCached => {
                 ("nacre", options.settings.iter().map(String::as_str).collect())
             }
             Self::Baseline => ("nacre", vec![]),
@@ -166,7 +166,11 @@ impl Cluster {
     ) -> anyhow::Result<Sample> {
         let (folder, program) = (self.dir.path(), self.system.nacre_program(options));
         let credential = ("NACRE_CLUSTER", folder.join("cluster/admin.nacre"));
-        if let (Some(program), System::Nacre | System::Baseline) = (program, self.system) {
+        // A baseline may have no libraries.
+        let is_compared: bool = matches!(self.system, System::Nacre | System::Baseline);
+        let uses_bench: bool =
+            self.system == System::ImageBench || is_compared && options.baseline.is_some();
+        if let Some(program) = program.filter(|_| uses_bench) {
             let mut nacre = Command::new(program);
             nacre.envs([credential]);
             return run_image_bench(nacre, load, seconds);
@@ -175,7 +179,15 @@ impl Cluster {
         let conf = if program.is_some() { "/dev/null".into() } else { folder.join("ceph.conf") };
         let mut fio = rbd_fio(&conf, is_cached);
         fio.envs([credential]);
-        fio.envs(program.map(|program| ("LD_LIBRARY_PATH", program.with_file_name("ceph"))));
+        if let Some(libraries) = program.map(|program| program.with_file_name("ceph")) {
+            ensure!(libraries.exists(), "{} is missing: run './x build'", libraries.display());
+            fio.env("LD_LIBRARY_PATH", libraries);
+        } else if options.is_local {
+            fio.env(
+                "CEPH_ARGS",
+                "--rbd_read_from_replica_policy=localize --crush_location=host=h0",
+            );
+        }
         run_fio(fio, load, seconds)
     }
 }
