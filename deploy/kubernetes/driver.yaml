@@ -123,9 +123,9 @@ spec:
         - serve
         - --wait-for-keeper
         - --kubelet=/var/lib/kubelet
-        - --node-name=$(NODE)
+        - --node-name=$(NODE_NAME)
         env:
-        - name: NODE
+        - name: NODE_NAME
           valueFrom:
             fieldRef: {fieldPath: spec.nodeName}
         - {name: NACRE_CLUSTER, value: /etc/nacre/kubernetes.nacre}

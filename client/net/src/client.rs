@@ -107,6 +107,15 @@ impl Connection {
         Ok(self)
     }
 
+    /// Takes the client's CRUSH location from a program's own setting `name`, unless its value is
+    /// empty or `NACRE_CRUSH_LOCATION` is set.
+    pub fn locate(&self, name: &str, value: &str) -> io::Result<()> {
+        if !value.is_empty() && location::from_env()?.is_none() {
+            location::apply(&self.cluster, Some(location::checked(name, value)?));
+        }
+        Ok(())
+    }
+
     /// What the cluster's instants are counted by.
     pub fn clock(&self) -> Clock {
         self.clock

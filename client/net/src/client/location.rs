@@ -12,10 +12,12 @@ const MAP_WAIT: Duration = Duration::from_secs(60);
 /// Pairs of a bucket's type and name.
 type Location = Vec<(String, String)>;
 
-/// Gives a client its location. By default, that is the host which has this machine's name.
+/// Gives a client its location. By default, that is the host which has this machine's name, or in
+/// a pod that of its node.
 pub(super) fn apply(cluster: &Cluster, given: Option<Location>) {
     let Some(location) = given else {
-        return cluster.set_location(vec![("host".into(), host_name())]);
+        let names = std::env::var("NODE_NAME").into_iter().chain([host_name()]);
+        return cluster.set_location(names.map(|name| ("host".into(), name)).collect());
     };
     cluster.set_location(location.clone());
     let cluster: Cluster = cluster.clone();
@@ -25,8 +27,8 @@ pub(super) fn apply(cluster: &Cluster, given: Option<Location>) {
             let bucket = map.crush().bucket_by_name(&name);
             if bucket.is_none_or(|it| map.crush().type_name(it.type_id) != Some(&kind)) {
                 tracing::warn!(
-                    "{VARIABLE} names {kind}={name}, which is near to no OSD: `nacre osd tree` \
-                     shows the buckets"
+                    "the CRUSH location names {kind}={name}, which is near to no OSD: `nacre osd \
+                     tree` shows the buckets"
                 );
             }
         }
@@ -34,13 +36,15 @@ pub(super) fn apply(cluster: &Cluster, given: Option<Location>) {
 }
 
 pub(super) fn from_env() -> io::Result<Option<Location>> {
-    let Some(value) = std::env::var_os(VARIABLE).filter(|value| !value.is_empty()) else {
-        return Ok(None);
-    };
-    value.to_str().and_then(parse).map(Some).ok_or_else(|| {
+    let value = std::env::var_os(VARIABLE).filter(|value| !value.is_empty());
+    value.map(|value| checked(VARIABLE, &value.to_string_lossy())).transpose()
+}
+
+/// Parses the value of the setting `name`.
+pub(super) fn checked(name: &str, value: &str) -> io::Result<Location> {
+    parse(value).ok_or_else(|| {
         let text = format!(
-            "{VARIABLE} is {value:?}: set it to CRUSH buckets such as \"host=a zone=east\", or to \
-             none"
+            "{name} is {value:?}: set it to CRUSH buckets such as \"host=a zone=east\", or to none"
         );
         io::Error::new(io::ErrorKind::InvalidInput, text)
     })

@@ -26,6 +26,7 @@ pub const HONORED: &[(&str, &str, Kind)] = &[
     ("client_mountpoint", "/", Text),
     ("client_permissions", "true", OneOf(&["true", "1"])),
     ("client_snapdir", ".snap", OneOf(&[".snap"])),
+    ("crush_location", "", Text),
     ("fsid", "", Text),
     ("fuse_default_permissions", "false", OneOf(&["false", "0"])),
     ("key", "", Text),
@@ -79,7 +80,7 @@ const IRRELEVANT: &[&str] = &[
 const TUNING: &[&str] = &[
     "admin_socket",
     "client_",
-    "crush_location",
+    "crush_location_hook",
     "debug_",
     "err_to_",
     "fuse_",

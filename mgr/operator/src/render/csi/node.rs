@@ -7,14 +7,20 @@ use serde_json::{Value, json};
 const STATE_DIR: &str = "/run/nacre";
 
 pub(super) fn daemon(context: &Context<'_>, image: &str, kubelet_dir: &str) -> Value {
-    let serve =
-        ["node", "serve", "--wait-for-keeper", "--node-name=$(NODE)", "--kubelet", kubelet_dir];
+    let serve = [
+        "node",
+        "serve",
+        "--wait-for-keeper",
+        "--node-name=$(NODE_NAME)",
+        "--kubelet",
+        kubelet_dir,
+    ];
     // No liveness probe: it would restart the daemon when the cluster is slow.
     let container = json!({
         "command": command(context, &serve),
         // It serves all I/O of the node's volumes, and gets CPU time in proportion to its request.
         "resources": requests("500m", "128Mi"),
-        "env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}],
+        "env": [{"name": "NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}],
         "volumeMounts": [
             credential_mount(),
             {"name": "devices", "mountPath": "/dev"},
