@@ -24,12 +24,15 @@ use crate::record::{QuotaRecord, ROOT, TotalsRecord, UnlinkedRecord, is_director
 use crate::table::Rows;
 use crate::view::{Step, Stop, View};
 use bytes::Bytes;
+use nacre_types::mutant;
 use nacre_wire::errno::{EIO, EXDEV};
-use nacre_wire::messages::FsInode;
+use nacre_wire::messages::{FS_QUEUED_MAX, FS_QUEUED_SUBVOLUME_LIMIT, FsInode};
 use prost::Message as _;
 
 /// The directories above an inode that are charged for it. Deeper down, nothing can be added.
 const DEPTH_MAX: usize = 8192;
+/// What the creations that one client has queued can reserve in a subvolume.
+pub const QUEUE_BYTES: u64 = FS_QUEUED_MAX as u64 * FS_QUEUED_SUBVOLUME_LIMIT;
 
 /// An amount of what quotas limit.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
@@ -52,6 +55,8 @@ impl Amount {
 pub struct Accounting {
     /// The size of the subvolume, which is the byte quota of its root; 0 for none.
     pub subvolume_bytes: Option<u64>,
+    /// The part of that size which is kept for queued creations.
+    pub margin: u64,
     /// No level 1 client can mount the tree.
     pub excludes_old_clients: bool,
     /// The level allows the row [`key::CTIME_FLOOR`].
@@ -72,6 +77,12 @@ pub struct Accounting {
     pub freed: Amount,
     /// A successor that replayed this request could pass a quota, so its reply must be durable.
     pub is_near_quota: bool,
+}
+
+impl Accounting {
+    fn margin_of(&self, dir: u64) -> u64 {
+        if dir == ROOT && !mutant!(MarginIgnored) { self.margin } else { 0 }
+    }
 }
 
 /// A quota that lacks room unless reservations are taken back.
@@ -166,10 +177,25 @@ pub fn spare_bytes(view: &mut View<'_>, inode: &FsInode) -> Step<u64> {
         if view.accounting.scarce.contains(&dir) {
             spare = 0;
         } else if max > 0 {
-            spare = spare.min(max.saturating_sub(totals(view, dir)?.charged().bytes));
+            let room: u64 = max.saturating_sub(totals(view, dir)?.charged().bytes);
+            spare = spare.min(room.saturating_sub(view.accounting.margin_of(dir)));
         }
     }
     Ok(spare)
+}
+
+/// Whether a subvolume has room for its margin, also if the changes that are not durable are lost.
+pub fn has_margin(view: &mut View<'_>) -> Step<bool> {
+    let charged: Amount = totals(view, ROOT)?.charged();
+    Ok(leaves_margin(view, ROOT, charged))
+}
+
+/// While the tree is counted again, its totals are too low to tell.
+fn leaves_margin(view: &mut View<'_>, dir: u64, charged: Amount) -> bool {
+    let Accounting { subvolume_bytes, undurably_freed, .. } = view.accounting;
+    let (margin, size) = (view.accounting.margin_of(dir), subvolume_bytes.unwrap_or(0));
+    let needed: u64 = charged.plus(undurably_freed).bytes.saturating_add(margin);
+    margin == 0 || size == 0 || needed <= size && is_counted(view)
 }
 
 /// `EXDEV` unless two inodes have the same nearest quota. If a file had names under two quotas,

@@ -54,17 +54,36 @@ fn a_kill_loses_only_an_unsynced_suffix(one: &Mounted<'_>, two: &Mounted<'_>) ->
 #[test]
 fn write_behind_keeps_coherence_quotas_and_order() -> Result<()> {
     with_files(|cluster| {
-        for other in ["--dirsync", "--subvolume=web"] {
-            let refused =
-                Mounted::with_credential(cluster, "no", ADMIN, &["--write-behind", other]);
-            ensure!(
-                refused.is_err_and(|error| format!("{error:#}").contains("cannot be used with"))
-            );
-        }
+        let refused =
+            Mounted::with_credential(cluster, "no", ADMIN, &["--write-behind", "--dirsync"]);
+        ensure!(refused.is_err_and(|error| format!("{error:#}").contains("cannot be used with")));
         let one = Mounted::with_credential(cluster, "one", ADMIN, &["--write-behind"])?;
         let two = Mounted::new(cluster, "two")?;
         both_see_the_same(&one, &two)?;
         a_new_quota_is_exact(&one)?;
+        a_kill_loses_only_an_unsynced_suffix(&one, &two)
+    })
+}
+
+#[test]
+fn write_behind_in_a_subvolume_keeps_coherence_and_its_size() -> Result<()> {
+    with_files(|cluster| {
+        cluster.line("fs subvolume create files web --size 300M")?;
+        let one = Mounted::with_credential(
+            cluster,
+            "one",
+            ADMIN,
+            &["--write-behind", "--subvolume=web"],
+        )?;
+        let two = Mounted::subvolume(cluster, "two", "web")?;
+        both_see_the_same(&one, &two)?;
+        a_new_quota_is_exact(&one)?;
+        one.sh(
+            "mkdir more; for name in {1..300}; do echo x > more/$name; done; truncate -s 299M big",
+        )?;
+        one.sh_fails("truncate -s 2M surplus", &["quota exceeded"])?;
+        two.sh("rm big")?;
+        ensure!(two.sh("cat more/* | wc -l")?.trim() == "300");
         a_kill_loses_only_an_unsynced_suffix(&one, &two)
     })
 }

@@ -73,10 +73,13 @@ impl FileSystem {
     /// [`sync_names`](Self::sync_names).
     pub async fn enable_write_behind(&self) -> Result<()> {
         let mount = &self.mount;
-        let reason = if !mount.cluster.osdmap().await?.has(Feature::WriteBehind) {
+        let map = mount.cluster.osdmap().await?;
+        let reason = if !map.has(Feature::WriteBehind) {
             "needs cluster level 2: upgrade all daemons and run `nacre upgrade finish`"
-        } else if mount.naming.is_subvolume() || mount.handoff.get().is_some() {
-            "is not supported for subvolumes and shared volumes: mount without it"
+        } else if mount.naming.is_subvolume() && !map.has(Feature::SubvolumeWriteBehind) {
+            "needs cluster level 3 for a subvolume: upgrade all daemons and run `nacre upgrade finish`"
+        } else if mount.handoff.get().is_some() {
+            "is not supported for shared volumes: mount without it"
         } else if !mount.takes_early.get() {
             "cannot be combined with dirsync: choose one of them"
         } else {
@@ -119,6 +122,18 @@ impl Mount {
         let is_supported = self.takes_early.get() && self.handoff.get().is_none();
         let is_attached = self.link.borrow().is_some() && self.has_lease();
         self.write_behind.borrow().is_enabled && is_supported && is_attached
+    }
+
+    /// The number of this session's next inode, on a mount that queues nothing.
+    pub(super) fn next_synchronous_inode(&self) -> Option<u64> {
+        let state = self.write_behind.borrow();
+        state.next_inode.filter(|_| !state.is_enabled)
+    }
+
+    /// Runs at an attachment, before which the reply to a creation may have been lost.
+    pub(super) fn forget_synchronous_inode(&self) {
+        let state = &mut *self.write_behind.borrow_mut();
+        state.next_inode = state.next_inode.filter(|_| state.is_enabled);
     }
 
     fn has_conflict(&self, inodes: &[u64], creates: bool) -> bool {

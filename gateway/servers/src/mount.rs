@@ -69,7 +69,7 @@ pub struct MountArgs {
     dirsync: bool,
     /// Return from creations, removals, attribute changes and close(2) before they are stored.
     /// If the mount's process is killed, its last changes since a sync are lost.
-    #[arg(long, conflicts_with_all = ["dirsync", "subvolume"])]
+    #[arg(long, conflicts_with = "dirsync")]
     write_behind: bool,
     /// Do not let the kernel cache names, attributes and listings. Repeated lookups are much slower.
     #[arg(long)]

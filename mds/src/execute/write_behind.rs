@@ -2,20 +2,25 @@
 //!
 //! A delegation is `Exclusive` on a directory, whose `writer` records it for a successor. No quota
 //! applies to a delegated directory, so none can refuse a change that was already acknowledged.
+//! A subvolume's size is the exception: the machine keeps a margin below it.
 
 use super::{Done, Want, change, make, remove};
 use crate::place::CHUNK_INODES;
-use crate::record::{FIRST_LIMIT, is_directory};
+use crate::record::{FIRST_LIMIT, ROOT, is_directory};
 use crate::usage;
 use crate::view::{Step, Stop, View};
 use nacre_types::mutant;
 use nacre_wire::errno::{EAGAIN, EBADF, EINVAL};
-use nacre_wire::messages::{FS_CONSECUTIVE_INODES, FsHold, FsInode, FsQueued, FsQueuedOp};
+use nacre_wire::messages::{
+    FS_CONSECUTIVE_INODES, FS_QUEUED_SUBVOLUME_LIMIT, FsHold, FsInode, FsQueued, FsQueuedOp,
+};
 
 const _: () = assert!(CHUNK_INODES == FS_CONSECUTIVE_INODES);
 
 /// Deeper directories are not delegated: creations fail at twice this depth.
 const DEPTH_MAX: usize = 4096;
+/// With less room in a subvolume, the reservations of closed files would soon reach the margin.
+const SPARE_BYTES_MIN: u64 = 3 * usage::QUEUE_BYTES;
 
 /// Delegates a directory that no other client caches. Otherwise `EAGAIN`.
 pub fn delegate(view: &mut View<'_>, ino: u64) -> Step<Done> {
@@ -23,7 +28,10 @@ pub fn delegate(view: &mut View<'_>, ino: u64) -> Step<Done> {
         Err(Stop::Recall { .. }) => return Err(Stop::Errno(EAGAIN)),
         other => other?,
     };
-    if may_have_quota(view, &dir)? || usage::ancestors(view, &dir)?.len() > DEPTH_MAX {
+    if may_have_quota(view, &dir)?
+        || usage::ancestors(view, &dir)?.len() > DEPTH_MAX
+        || usage::spare_bytes(view, &dir)? < SPARE_BYTES_MIN
+    {
         return Err(Stop::Errno(EAGAIN));
     }
     dir.writer = view.session;
@@ -31,11 +39,17 @@ pub fn delegate(view: &mut View<'_>, ino: u64) -> Step<Done> {
     Ok(Done { seen: vec![(dir, Want::Level(FsHold::Exclusive))], ..Done::default() })
 }
 
-/// A subvolume can get a size at any time, and an uncounted tree does not show its quotas.
+/// An uncounted tree does not show its quotas. The size of a subvolume does not count as one.
 fn may_have_quota(view: &mut View<'_>, dir: &FsInode) -> Step<bool> {
-    Ok(view.accounting.subvolume_bytes.is_some()
-        || !usage::is_counted(view)
-        || usage::nearest_quota(view, dir)?.is_some())
+    if !usage::is_counted(view) {
+        return Ok(true);
+    }
+    match usage::nearest_quota(view, dir)? {
+        Some(ROOT) if view.accounting.subvolume_bytes.is_some() => {
+            Ok(usage::quota(view, ROOT)?.max_files > 0)
+        }
+        nearest => Ok(nearest.is_some()),
+    }
 }
 
 /// Stops a request that could put a delegated directory under a quota.
@@ -85,7 +99,11 @@ pub fn run(view: &mut View<'_>, queued: &FsQueued) -> Step<Done> {
         if is_directory(inode) {
             (inode.writer, *want) = (view.session, Want::Level(FsHold::Exclusive));
         } else if inode.writer != 0 {
-            inode.limit = if queued.stays_empty { 0 } else { FIRST_LIMIT };
+            inode.limit = match view.accounting.subvolume_bytes {
+                _ if queued.stays_empty => 0,
+                Some(_) => FS_QUEUED_SUBVOLUME_LIMIT,
+                None => FIRST_LIMIT,
+            };
         }
         view.set_inode(inode);
     }

@@ -220,6 +220,7 @@ impl Mds {
             }
             self.wake(Wait::Inode(ino));
         }
+        self.margin.sessions.extend(directories.first().and(Some(id)));
         directories.into_iter().for_each(|ino| self.holds.note_directory(ino, id));
         self.restore_growth(id, &attach.held);
         let named: BTreeSet<u64> = held.iter().map(|&(ino, _)| ino).collect();

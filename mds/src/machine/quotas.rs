@@ -53,7 +53,12 @@ impl Mds {
 
     /// The bytes that writers may add without asking.
     pub fn reserved_bytes(&self) -> u64 {
-        self.root_totals().map_or(0, |totals| totals.reserved)
+        self.root_totals().map_or(0, |totals| totals.reserved.saturating_add(self.margin_bytes()))
+    }
+
+    /// The [margin](super::margin), which only a subvolume has.
+    pub(super) fn margin_bytes(&self) -> u64 {
+        self.quotas.subvolume_bytes.map_or(0, |_| self.margin.bytes())
     }
 
     fn root_totals(&self) -> Option<TotalsRecord> {
@@ -67,6 +72,7 @@ impl Mds {
         let undurable = self.quotas.freed.range(self.durable + 1..).map(|(_, freed)| *freed);
         Accounting {
             subvolume_bytes: self.quotas.subvolume_bytes,
+            margin: self.margin_bytes(),
             excludes_old_clients: self.quotas.excludes_old_clients,
             has_ctime_floor: self.level.has(Feature::SnapshotControl),
             scarce: self.quotas.reservations.scarce(),

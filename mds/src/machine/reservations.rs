@@ -95,6 +95,11 @@ impl Reservations {
 impl Mds {
     /// Starts to take back all unused reservations. Returns true once that is done.
     pub fn take_back_reservations(&mut self) -> bool {
+        // Queued creations would add reservations that the round does not know.
+        if self.margin_bytes() > 0 {
+            self.recall_delegations();
+            return false;
+        }
         let is_done = !self.quotas.reservations.reclaimed((SHRINK, 0)).is_empty()
             && match self.try_out(0, usage::release_closed).0 {
                 Err(Stop::Load(places)) => self.quotas.counting.is_unreadable(places[0]),

@@ -42,7 +42,10 @@ impl Mds {
     /// Whether this is a request for a delegation that cannot be granted now.
     pub(super) fn refuses_delegation(&self, op: &FsOp) -> bool {
         let FsOp::Delegate(dir) = op else { return false };
-        !self.head_level.has(Feature::WriteBehind)
+        let is_subvolume: bool = self.layout.is_some();
+        let feature =
+            if is_subvolume { Feature::SubvolumeWriteBehind } else { Feature::WriteBehind };
+        !self.head_level.has(feature)
             || self.is_full
             || self.holds.is_contended(dir.ino, self.now)
             || self.waits.contains_key(&Wait::Inode(dir.ino))
@@ -82,6 +85,7 @@ impl Mds {
         if self.is_full {
             self.recall_delegations();
         }
+        self.margin.sessions = self.holds.delegations().map(|(_, session)| session).collect();
         self.wake(Wait::Delegations);
     }
 }

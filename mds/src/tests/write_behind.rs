@@ -34,6 +34,17 @@ fn nothing_is_delegated_at_level_1_under_a_quota_or_beside_a_reader() {
 }
 
 #[test]
+fn a_subvolume_is_delegated_if_it_has_room_and_no_quota_of_files() {
+    for (mib, max_files, errno) in [(0, 0, 0), (200, 0, 0), (100, 0, EAGAIN), (200, 99, EAGAIN)] {
+        let mut world = upgraded();
+        let quota = FsSetQuota { ino: ROOT, max_bytes: None, max_files: Some(max_files) };
+        assert_eq!(world.ask(0, FsOp::SetQuota(quota)).errno, 0);
+        world.mds.set_size(mib << 20);
+        assert_eq!(world.ask(0, DELEGATE).errno, errno, "{mib} MiB and {max_files} files");
+    }
+}
+
+#[test]
 fn a_delegated_directory_cannot_be_written_like_a_file() {
     let mut world = upgraded();
     assert_eq!(world.ask(0, DELEGATE).errno, 0);

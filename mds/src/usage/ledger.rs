@@ -1,6 +1,6 @@
 //! The totals that one request changes, and their check against quotas.
 
-use super::{Amount, DEPTH_MAX, Shortage, former_parent, quota};
+use super::{Amount, DEPTH_MAX, Shortage, former_parent, leaves_margin, quota};
 use crate::place::{Place, key};
 use crate::record::{QuotaRecord, TotalsRecord};
 use crate::view::{Step, Stop, View};
@@ -117,6 +117,10 @@ impl Ledger {
         before: Amount,
         after: Amount,
     ) -> Step<()> {
+        let takes_room: bool = after.bytes > before.bytes && !view.is_queued;
+        if takes_room && !leaves_margin(view, dir, after) {
+            return Err(Stop::Delegations);
+        }
         let exceeds = |sum: Amount| {
             let bytes = after.bytes > before.bytes && (1..sum.bytes).contains(&quota.max_bytes);
             let files = after.files > before.files && (1..sum.files).contains(&quota.max_files);

@@ -8,8 +8,8 @@ use crate::fs::layout::{DATA_OBJECT_BYTES, DIRECTORY, REGULAR, TYPE_MASK, is_fil
 use crate::fs::nodes::Node;
 use crate::fs::times::next_ctime;
 use nacre_wire::messages::{
-    FsChange, FsHold, FsInode, FsMake, FsName, FsOp, FsQueued, FsQueuedOp, FsRemove, FsReply,
-    FsSeen,
+    FS_QUEUED_SUBVOLUME_LIMIT, FsChange, FsHold, FsInode, FsMake, FsName, FsOp, FsQueued,
+    FsQueuedOp, FsRemove, FsReply, FsSeen,
 };
 use std::rc::Rc;
 
@@ -20,7 +20,7 @@ fn is_legal(name: &[u8]) -> bool {
     !matches!(name, b"" | b"." | b"..") && !name.contains(&b'/') && !name.contains(&0)
 }
 
-fn new_inode(ino: u64, make: &FsMake, dir: &FsInode) -> FsInode {
+fn new_inode(ino: u64, make: &FsMake, dir: &FsInode, limit: u64) -> FsInode {
     let (is_directory, now) = (make.mode & TYPE_MASK == DIRECTORY, dir.ctime);
     let inherited = dir.mode & SET_GROUP_ID;
     FsInode {
@@ -35,7 +35,7 @@ fn new_inode(ino: u64, make: &FsMake, dir: &FsInode) -> FsInode {
         ctime: now,
         btime: now,
         parent: dir.ino,
-        limit: if is_directory { 0 } else { DATA_OBJECT_BYTES },
+        limit: if is_directory { 0 } else { limit },
         writer: dir.writer,
         ..FsInode::default()
     }
@@ -65,7 +65,9 @@ impl Mount {
             dir.nlink += 1;
             self.write_behind.borrow_mut().delegations.used(ino, self.cluster.now());
         }
-        let inode = new_inode(ino, make, &dir);
+        let limit: u64 =
+            if self.naming.is_subvolume() { FS_QUEUED_SUBVOLUME_LIMIT } else { DATA_OBJECT_BYTES };
+        let inode = new_inode(ino, make, &dir, limit);
         self.nodes.borrow_mut().create(inode.clone());
         self.nodes.borrow_mut().name(*parent, name, Some(ino));
         self.apply(FsQueuedOp::Make(make.clone()), Some(dir), inode.clone());

@@ -33,6 +33,7 @@ pub(super) struct Round {
 impl Mds {
     /// Records which level the client on a connection knows.
     pub(crate) fn set_client_level(&mut self, connection: SessionId, level: Level) {
+        self.carried.note_level(connection, level);
         if !level.has(Feature::FsSnapshots) {
             self.old_connections.insert(connection);
         }
@@ -65,7 +66,7 @@ impl Mds {
             quiesce: quiesce as i32,
             round: self.snapshots.round,
             recovers_stamps: self.sizes.is_offered,
-            is_full: self.is_full,
+            is_full: self.is_full || self.margin.is_reached,
         };
         out.push(Effect::Send { to, seq: 0, message: message.into() });
     }

@@ -6,6 +6,8 @@ use super::{FsChange, FsMake, FsOp, FsRemove};
 pub const FS_CONSECUTIVE_INODES: u64 = 512;
 /// Queued changes of one client that have no reply. Beyond it, a change waits for the server.
 pub const FS_QUEUED_MAX: usize = 256;
+/// The limit of a file whose creation is queued in a subvolume, where each such file takes room.
+pub const FS_QUEUED_SUBVOLUME_LIMIT: u64 = 256 << 10;
 
 /// A change of inodes that the client holds `Exclusive`. The server runs it before any later
 /// request of the session, and evicts the client if it fails.
