@@ -1,15 +1,16 @@
 //! What one block request costs in Nacre and in `floor`, the least program that does the same job.
 //!
 //! `perf` counts the kernel's events at full speed. Then the servers restart under callgrind, which
-//! counts instructions and allocations. A short run that is followed by idle time is subtracted from each
-//! count, which removes the client's start, its handshakes and the servers' timers. `$NACRE_FLOOR` names a build of `floor` to use instead of compiling one.
+//! counts instructions and allocations. A short run that is followed by idle time is subtracted
+//! from each count, which removes the client's start, its handshakes and the servers' timers.
+//! `$NACRE_FLOOR` names a build of `floor` to use instead of compiling one.
 
 mod tools;
 
 use super::ageing::LOADS;
 use super::side::{IMAGE, Load, Nacre};
 use super::{Args, number};
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use nacre_tests::cluster::wait_for;
 use nacre_tests::tool::{self, run};
 use std::net::{Ipv4Addr, TcpStream};
@@ -25,6 +26,14 @@ const START_TIMEOUT: Duration = Duration::from_secs(300);
 const SHORT_SHARE: f64 = 0.4;
 /// The first is the primary's. The namespace has no other user of them.
 const FLOOR_PORTS: [&str; 3] = ["7001", "7002", "7003"];
+/// The instructions that a 4 KiB request may take, by kind and depth. They are a sixth above the
+/// published counts, which vary by a tenth, and only keep those from growing. Lower them with each gain.
+const INSTRUCTIONS_MAX: [(&str, u32, f64); 4] = [
+    ("randread", 1, 183e3),
+    ("randread", 32, 133e3),
+    ("randwrite", 1, 937e3),
+    ("randwrite", 32, 529e3),
+];
 
 /// A server that is killed when this is dropped.
 struct Server(Child);
@@ -44,7 +53,7 @@ impl Drop for Server {
     }
 }
 
-/// Prints a row for each load.
+/// Prints a row for each load. It fails if one takes more instructions than it may.
 fn count(
     name: &str,
     (tool, folder, seconds): (Tool, &Path, f64),
@@ -69,8 +78,13 @@ fn count(
         };
         let (few, start) = turn(seconds * SHORT_SHARE, seconds * (1.0 - SHORT_SHARE))?;
         let each = all.iter().zip(start).map(|(all, start)| (all - start) / (many - few));
-        let cells: String = each.map(|count| format!("{count:14.1}")).collect();
+        let each: Vec<f64> = each.collect();
+        let cells: String = each.iter().map(|count| format!("{count:14.1}")).collect();
         println!("{name:6}{:30}{cells}", load.name());
+        let limit = INSTRUCTIONS_MAX.iter().find(|it| (it.0, it.1) == (load.rw, load.depth));
+        if let (Tool::Callgrind, Some(&(.., most))) = (tool, limit) {
+            ensure!(each[0] <= most, "{} takes more than {most} instructions", load.name());
+        }
     }
     Ok(())
 }

@@ -124,6 +124,8 @@ fn take_turn(
     options: &Options,
 ) -> anyhow::Result<Measurement> {
     cluster.daemons.check_alive()?;
+    // The round names a turn's files and objects, and a workload runs with several delays.
+    let round: u32 = round + cell.delay_us;
     let seconds = options.duration.as_secs_f64();
     let measured = match cell.workload {
         Workload::Block(load) => measure_block(cluster, &load, seconds, options),

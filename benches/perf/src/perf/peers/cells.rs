@@ -86,7 +86,7 @@ pub static LOCAL_CELLS: [Cell; 2] = [
 
 /// Those of `--path delayed`. Round trips decide them, so the aim is to need no more than the peer.
 #[rustfmt::skip]
-pub static DELAYED_CELLS: [Cell; 10] = {
+pub static DELAYED_CELLS: [Cell; 11] = {
     use {Operation::*, Request::*, Size::*, Workload::*};
     const fn delayed(delay_us: u32, name: &'static str, title: &'static str, workload: Workload) -> Cell {
         Cell { delay_us, ..cell(name, title, workload, CEPH, 1.0) }
@@ -98,6 +98,7 @@ pub static DELAYED_CELLS: [Cell; 10] = {
         delayed(2000, "far-block-write-4k", "2 ms, 4 KiB write, depth 1", block("randwrite", 4, 1)),
         delayed(200, "near-block-write-1m", "0.2 ms, 1 MiB write", block("write", 1024, 16)),
         delayed(2000, "far-block-write-1m", "2 ms, 1 MiB write", block("write", 1024, 16)),
+        delayed(200, "near-files-untar", "0.2 ms, untar", Files(Untar)),
         delayed(200, "near-files-create", "0.2 ms, create", Files(Create)),
         delayed(2000, "far-files-create", "2 ms, create", Files(Create)),
         delayed(200, "near-s3-put-4k", "0.2 ms, S3 4 KiB PUT", Objects(Put, Small)),

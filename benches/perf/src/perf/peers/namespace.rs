@@ -12,6 +12,8 @@ use std::path::Path;
 use std::process::{Child, Command, ExitCode, Stdio};
 
 const MARKER: &str = "NACRE_PEERS_NAMESPACE";
+/// The program that delays packets.
+pub const RELAY: &str = "benches/peers/delay";
 
 /// The inner shell is process 1, and reaps the daemons.
 const SUPERVISOR: &str = r#"
@@ -65,7 +67,7 @@ pub struct Delay(Child);
 
 impl Delay {
     pub fn start(microseconds: u32) -> anyhow::Result<Delay> {
-        let mut command: Command = Command::new(crate::root().join("benches/peers/delay"));
+        let mut command: Command = Command::new(crate::root().join(RELAY));
         command.arg(microseconds.to_string()).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut delay = Delay(command.spawn()?);
         let output = delay.0.stdout.as_mut().context("no output")?;

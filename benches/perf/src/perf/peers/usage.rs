@@ -2,6 +2,7 @@
 //!
 //! CPU time is counted by process, so idle clusters of other systems add nothing to it.
 
+use super::namespace::RELAY;
 use super::run_in;
 use crate::perf::meter::{DiskCounters, process_cpu};
 use crate::perf::side::Sample;
@@ -146,10 +147,15 @@ pub fn client_cpu() -> anyhow::Result<f64> {
     fields.split(' ').skip(11).take(4).map(|ticks| Ok(ticks.parse::<f64>()? / 100.0)).sum()
 }
 
-/// The children of the main thread. Daemons are children of process 1.
+/// The children of the main thread, except the relay that delays packets. Daemons are children of
+/// process 1.
 fn client_programs() -> Vec<i32> {
     let children = fs::read_to_string(format!("/proc/self/task/{}/children", std::process::id()));
-    children.unwrap_or_default().split(' ').filter_map(|pid| pid.parse().ok()).collect()
+    let is_relay = |pid: &i32| {
+        fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|it| it.contains(RELAY))
+    };
+    let children: String = children.unwrap_or_default();
+    children.split(' ').filter_map(|pid| pid.parse().ok()).filter(|pid| !is_relay(pid)).collect()
 }
 
 /// The kernel function in which this process and each of its programs waits.
