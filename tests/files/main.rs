@@ -4,6 +4,7 @@
 mod acls;
 mod backoff;
 mod clients;
+mod closed_files;
 mod data;
 mod diagnosis;
 mod differential;
