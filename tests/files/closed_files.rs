@@ -11,11 +11,12 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
+#[expect(unsafe_code, reason = "the standard library has no close that returns its error")]
 fn put(dir: &Path, number: usize) -> io::Result<()> {
     let mut file = File::create_new(dir.join(number.to_string()))?;
     file.write_all(number.to_string().as_bytes())?;
     file.set_permissions(Permissions::from_mode(0o604))?;
-    // SAFETY: the descriptor is open and has no other owner. Dropping it would hide the error.
+    // SAFETY: the descriptor is open and has no other owner.
     match unsafe { libc::close(file.into_raw_fd()) } {
         0 => Ok(()),
         _ => Err(io::Error::last_os_error()),
