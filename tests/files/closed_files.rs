@@ -1,8 +1,8 @@
 //! A mount and all metadata servers are killed at once, while a program closes new files.
 
 use anyhow::{Context as _, Result, ensure};
-use nacre_tests::cluster::wait_for;
-use nacre_tests::files::{Mounted, TIMEOUT, restart_mds, with_files};
+use nacre_tests::cluster::{alive, wait_for};
+use nacre_tests::files::{Mounted, TIMEOUT, with_files};
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
 use std::os::fd::IntoRawFd as _;
@@ -10,6 +10,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
+
+const SERVERS: [&str; 2] = ["mds.a", "mds.b"];
 
 #[expect(unsafe_code, reason = "the standard library has no close that returns its error")]
 fn put(dir: &Path, number: usize) -> io::Result<()> {
@@ -34,10 +36,13 @@ fn closed_files_outlast_their_mount_and_its_server() -> Result<()> {
                 }
             });
             wait_for("closed files", TIMEOUT, || Ok(closed.load(Ordering::Relaxed) > 100))?;
-            ["mds.a", "mds.b"].iter().try_for_each(|name| cluster.signal(name, libc::SIGKILL))?;
+            SERVERS.iter().try_for_each(|name| cluster.signal(name, libc::SIGKILL))?;
             one.kill()
         })?;
-        restart_mds(cluster)?;
+        for name in SERVERS {
+            wait_for("a server to exit", TIMEOUT, || Ok(!alive(cluster.pid(name)?)))?;
+            cluster.dev("start", name)?;
+        }
         let two = Mounted::new(cluster, "two")?;
         for name in (0..closed.into_inner()).map(|number| number.to_string()) {
             let mode = fs::metadata(two.path(&name)).context(name.clone())?.permissions().mode();
