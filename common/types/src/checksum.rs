@@ -31,6 +31,7 @@ pub fn crc32(bytes: &[u8]) -> u32 {
 pub const CRC_ZERO_BLOCK: u32 = 0xc71c_0011;
 
 /// How many chunks `len` bytes at object offset `offset` are cut into.
+#[inline]
 pub fn chunk_count(offset: u64, len: usize) -> usize {
     if len == 0 {
         return 0;

@@ -1,15 +1,16 @@
 //! Hashes that place or compare things. None of them keeps a secret.
 
 /// FNV-1a, 64 bits: compares map encodings and traces.
+#[inline]
 pub fn fnv1a64(bytes: &[u8]) -> u64 {
     fnv1a64_joined(&[bytes])
 }
 
 /// [`fnv1a64`] of several parts, one behind the other.
+#[inline]
 pub(crate) fn fnv1a64_joined(parts: &[&[u8]]) -> u64 {
-    parts.iter().copied().flatten().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
-    })
+    let add = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
+    parts.iter().fold(0xcbf2_9ce4_8422_2325, |hash, part| part.iter().fold(hash, add))
 }
 
 /// Ends the tag of an object's name, where it has one: see [`ObjectId`](crate::ObjectId).
@@ -23,9 +24,31 @@ pub(crate) fn split_tag(name: &str) -> Option<(&str, &str)> {
         .then_some((tag, series))
 }
 
-/// Each request searches its name many times, and `str::find` takes four times as long.
+#[inline]
 pub(crate) fn find_tag_end(name: &str) -> Option<usize> {
-    memchr::memchr(TAG_END as u8, name.as_bytes())
+    find_byte(TAG_END as u8, name)
+}
+
+/// Each request searches its name many times. For a short name, preparing a vector search takes
+/// longer than comparing eight bytes at a time.
+#[inline(always)]
+pub(crate) fn find_byte(byte: u8, text: &str) -> Option<usize> {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    let (words, tail) = text.as_bytes().as_chunks::<8>();
+    if words.len() > 8 {
+        return memchr::memchr(byte, text.as_bytes());
+    }
+    let mut at: usize = 0;
+    for word in words {
+        let word: u64 = u64::from_le_bytes(*word) ^ ONES.wrapping_mul(byte.into());
+        // The lowest bit that is set marks the first byte that is zero.
+        let zeroes: u64 = word.wrapping_sub(ONES) & !word & ONES << 7;
+        if zeroes != 0 {
+            return Some(at | (zeroes.trailing_zeros() / 8) as usize);
+        }
+        at = at.wrapping_add(8);
+    }
+    tail.iter().position(|&other| other == byte).map(|found| at | found)
 }
 
 /// An object's place in its pool's hash space: Robert Jenkins' 1996 string hash (the one Ceph's
@@ -48,6 +71,7 @@ pub fn object_hash(namespace: &str, name: &str) -> u32 {
 
 /// Maps `hash` to `0..count` so that growing `count` splits slices and moves nothing between the
 /// others. `mask` is the next power of two above `count`, minus one.
+#[inline]
 pub fn stable_mod(hash: u32, count: u32, mask: u32) -> u32 {
     debug_assert!(count > 0 && mask.wrapping_add(1).is_power_of_two() && count - 1 <= mask);
     if hash & mask < count { hash & mask } else { hash & (mask >> 1) }
@@ -77,20 +101,28 @@ fn rjenkins_bytes(key: &[u8]) -> u32 {
     }
     c = c.wrapping_add(key.len() as u32);
     // The low byte of `c` is the length's, so the tail's third word starts one byte up.
-    for (i, &byte) in chunks.remainder().iter().enumerate() {
-        let byte = u32::from(byte);
-        match i {
-            0..=3 => a = a.wrapping_add(byte << (8 * i)),
-            4..=7 => b = b.wrapping_add(byte << (8 * (i - 4))),
-            _ => c = c.wrapping_add(byte << (8 * (i - 7))),
-        }
-    }
-    mix(a, b, c).2
+    let mut tail: [u8; 12] = [0; 12];
+    tail[..chunks.remainder().len()].copy_from_slice(chunks.remainder());
+    let word = |at: usize| u32::from_le_bytes([tail[at], tail[at + 1], tail[at + 2], tail[at + 3]]);
+    mix(a.wrapping_add(word(0)), b.wrapping_add(word(4)), c.wrapping_add(word(8) << 8)).2
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_byte_is_found_where_str_finds_it() {
+        let letters = ['\0', '\x01', TAG_END, '\x1f', 'a', '\u{80}', '\u{9e}', 'é'];
+        let mut rng = crate::Rng::new(1);
+        for length in (0..90).cycle().take(9000) {
+            let mut letter = || letters[(rng.below(64) as usize).min(3 + rng.below(5) as usize)];
+            let text: String = (0..length).map(|_| letter()).collect();
+            for wanted in ['\0', TAG_END] {
+                assert_eq!(find_byte(wanted as u8, &text), text.find(wanted), "{text:?}");
+            }
+        }
+    }
 
     #[test]
     fn stable_mod_splits_in_place() {

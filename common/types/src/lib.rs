@@ -17,6 +17,7 @@ pub mod mutant;
 mod object;
 mod range_set;
 mod rng;
+mod sequence_map;
 mod shares;
 mod size;
 mod time;
@@ -38,6 +39,8 @@ pub use machine::{Machine, Outbox};
 pub use object::{NAME_BYTES_MAX, NAMESPACE_BYTES_MAX, ObjectId, ObjectIdError};
 pub use range_set::RangeSet;
 pub use rng::Rng;
+#[doc(hidden)]
+pub use sequence_map::SequenceMap;
 pub use shares::Shares;
 pub use size::parse_size;
 pub use time::Instant;

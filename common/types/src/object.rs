@@ -9,7 +9,7 @@
 //!
 //! [`TAG_END`]: crate::TAG_END
 
-use crate::hash::{find_tag_end, split_tag};
+use crate::hash::{find_byte, find_tag_end, split_tag};
 use crate::{PgId, PoolId, SnapId, object_hash, stable_mod};
 use std::cmp::Ordering;
 use std::fmt;
@@ -69,7 +69,7 @@ impl ObjectId {
             if text.len() > max {
                 return Err(ObjectIdError::TooLong { what, bytes: text.len(), max });
             }
-            if memchr::memchr(0, text.as_bytes()).is_some() {
+            if find_byte(0, text).is_some() {
                 return Err(ObjectIdError::Nul { what });
             }
         }
@@ -99,6 +99,7 @@ impl ObjectId {
     }
 
     /// The PG this object belongs to in a pool of `pg_num` PGs.
+    #[inline]
     pub fn pg(&self, pg_num: u32) -> PgId {
         let mask = pg_num.next_power_of_two() - 1;
         PgId::new(self.pool, stable_mod(self.hash, pg_num, mask))
@@ -154,16 +155,18 @@ impl ObjectId {
         (key(first), key(end))
     }
 
-    fn sort_key(&self) -> (PoolId, u32, Option<&str>, &str, SnapId) {
+    fn names(&self) -> (Option<&str>, &str) {
         // An empty string points at no page, on which the masked load of AVX-512's memcmp is slow.
         let namespace = Some(&self.namespace[..]).filter(|namespace| !namespace.is_empty());
-        (self.pool, self.hash.reverse_bits(), namespace, &self.name, self.snap)
+        (namespace, &self.name)
     }
 }
 
 impl PartialEq for ObjectId {
+    #[inline]
     fn eq(&self, other: &ObjectId) -> bool {
-        self.sort_key() == other.sort_key()
+        (self.hash, self.pool, self.snap) == (other.hash, other.pool, other.snap)
+            && self.names() == other.names()
     }
 }
 
@@ -183,8 +186,16 @@ impl Hash for ObjectId {
 }
 
 impl Ord for ObjectId {
+    #[inline]
     fn cmp(&self, other: &ObjectId) -> Ordering {
-        self.sort_key().cmp(&other.sort_key())
+        if std::ptr::eq(self, other) {
+            return Ordering::Equal;
+        }
+        // The lowest bit in which the hashes differ decides the order of the reversed hashes.
+        let differing: u32 = self.hash ^ other.hash;
+        let lowest: u32 = differing & differing.wrapping_neg();
+        let by_place = (self.pool, self.hash & lowest).cmp(&(other.pool, other.hash & lowest));
+        by_place.then_with(|| (self.names(), self.snap).cmp(&(other.names(), other.snap)))
     }
 }
 

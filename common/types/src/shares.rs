@@ -12,13 +12,16 @@ use std::collections::BTreeMap;
 pub struct Shares<K> {
     total: u64,
     used: u64,
+    /// One holder is kept here instead of in `held`, also while it has nothing. It would otherwise
+    /// enter and leave the map with each request.
+    first: Option<(K, u64)>,
     held: BTreeMap<K, u64>,
 }
 
 impl<K: Ord + Clone> Shares<K> {
     /// Shares out `total`, in whatever unit the caller counts; nobody holds anything yet.
     pub fn new(total: u64) -> Shares<K> {
-        Shares { total, used: 0, held: BTreeMap::new() }
+        Shares { total, used: 0, first: None, held: BTreeMap::new() }
     }
 
     /// Takes `amount` for `who`; false, and nothing taken, if that is more than its share.
@@ -32,21 +35,26 @@ impl<K: Ord + Clone> Shares<K> {
         if after > left {
             return false;
         }
-        self.used += amount;
-        match self.held.get_mut(who) {
-            Some(held) => *held = after,
-            None => drop(self.held.insert(who.clone(), after)),
-        }
+        self.charge(who, amount);
         true
     }
 
     /// Notes what `who` has already, whatever its share.
     pub fn charge(&mut self, who: &K, amount: u64) {
         self.used += amount;
-        match self.held.get_mut(who) {
-            Some(held) => *held += amount,
-            None if amount > 0 => drop(self.held.insert(who.clone(), amount)),
-            None => {}
+        if let Some(held) = self.held_by(who) {
+            *held += amount;
+        } else if self.first.as_ref().is_none_or(|(_, held)| *held == 0) {
+            self.first = Some((who.clone(), amount));
+        } else if amount > 0 {
+            self.held.insert(who.clone(), amount);
+        }
+    }
+
+    fn held_by(&mut self, who: &K) -> Option<&mut u64> {
+        match &mut self.first {
+            Some((first, held)) if first == who => Some(held),
+            _ => self.held.get_mut(who),
         }
     }
 
@@ -60,17 +68,20 @@ impl<K: Ord + Clone> Shares<K> {
         if amount == 0 {
             return;
         }
-        let held = self.held.get_mut(who).expect("only who took something gives it back");
+        let held = self.held_by(who).expect("only who took something gives it back");
         *held = held.checked_sub(amount).expect("nobody gives back more than it took");
-        self.used -= amount;
-        if *held == 0 {
+        if *held == 0 && !self.held.is_empty() {
             self.held.remove(who);
         }
+        self.used -= amount;
     }
 
     /// How much `who` holds; 0 if nothing.
     pub fn of(&self, who: &K) -> u64 {
-        self.held.get(who).copied().unwrap_or(0)
+        match &self.first {
+            Some((first, held)) if first == who => *held,
+            _ => self.held.get(who).copied().unwrap_or(0),
+        }
     }
 
     /// How much all hold together. Only `charge` can bring it above the total.
