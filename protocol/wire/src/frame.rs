@@ -192,13 +192,17 @@ impl Layout {
     /// The frame whose bytes after the header are `all`, or those but for the payload.
     fn frame(&self, mut all: Bytes, payload: Option<Bytes>) -> Result<Frame, FrameError> {
         let payload = payload.unwrap_or_else(|| all.split_off(self.checked_len()));
-        if checksum::crc32(&all) != self.body_crc {
-            return Err(FrameError::BodyChecksum);
-        }
-        let crcs = all[self.body_len..].chunks_exact(4);
-        let crcs = crcs.map(|c| u32::from_le_bytes([c[0], c[1], c[2], c[3]])).collect();
+        let crcs: Vec<u32> = self.crcs(&all)?;
         all.truncate(self.body_len);
         Ok(Frame { header: self.header, body: all, crcs, payload })
+    }
+
+    /// Verifies the body and the crcs in `checked`, and returns the latter.
+    fn crcs(&self, checked: &[u8]) -> Result<Vec<u32>, FrameError> {
+        if checksum::crc32(checked) != self.body_crc {
+            return Err(FrameError::BodyChecksum);
+        }
+        Ok(checked[self.body_len..].as_chunks().0.iter().copied().map(u32::from_le_bytes).collect())
     }
 }
 

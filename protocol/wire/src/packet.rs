@@ -158,6 +158,28 @@ impl Packet {
         Packet { epoch, pg: None, request, message: message.into(), data, level: Level::NEWEST }
     }
 
+    /// Builds a packet in one step. Each call of a builder method copies all of it.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn from_parts(
+        epoch: Epoch,
+        pg: Option<PgId>,
+        request: RequestId,
+        message: impl Into<Message>,
+        data: Data,
+    ) -> Packet {
+        let request = RequestId { client: ClientId::claimed(request.client.number), ..request };
+        Packet { epoch, pg, request, message: message.into(), data, level: Level::NEWEST }
+    }
+
+    /// A value that is cheap to make and to drop, for a place that is filled later or moved from.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn placeholder() -> Packet {
+        let (request, data) = Default::default();
+        Packet::from_parts(Epoch::ZERO, None, request, MapRequest::default(), data)
+    }
+
     /// This packet, marked as concerning that PG.
     pub fn on(self, pg: PgId) -> Packet {
         Packet { pg: Some(pg), ..self }
@@ -228,16 +250,21 @@ impl Packet {
     /// Decodes a frame's message. It neither verifies the payload's checksums nor asks whether the
     /// sender may send it.
     pub fn from_frame(frame: Frame) -> Result<Packet, PacketError> {
-        let header = frame.header;
+        let mut packet: Packet = Packet::placeholder();
+        packet.read_frame(frame).map(|()| packet)
+    }
+
+    /// Like [`Packet::from_frame`], in place. After an error, the packet has no meaning.
+    #[doc(hidden)]
+    pub fn read_frame(&mut self, frame: Frame) -> Result<(), PacketError> {
+        let header: Header = frame.header;
         check_parts(header.kind, &frame.body)?;
-        Ok(Packet {
-            epoch: Epoch(header.epoch),
-            pg: (header.pg != NO_PG).then(|| PgId::from_u64(header.pg)),
-            request: RequestId { client: ClientId::claimed(header.client), seq: header.seq },
-            message: Message::decode(header.kind, &frame.body)?,
-            data: Data { bytes: frame.payload, crcs: frame.crcs },
-            level: Level::new((header.flags & 0xff).into()),
-        })
+        self.epoch = Epoch(header.epoch);
+        self.pg = (header.pg != NO_PG).then(|| PgId::from_u64(header.pg));
+        self.request = RequestId { client: ClientId::claimed(header.client), seq: header.seq };
+        self.data = Data { bytes: frame.payload, crcs: frame.crcs };
+        self.level = Level::new((header.flags & 0xff).into());
+        self.message.decode_in_place(header.kind, &frame.body)
     }
 }
 
@@ -334,23 +361,32 @@ macro_rules! messages {
             }
 
             fn encode_into(&self, out: &mut BytesMut) {
-                let encoded = match self { $(Message::$name(m) => m.encode(out)),* };
-                encoded.expect("a BytesMut grows");
+                // `encode` would first compute the length, although a `BytesMut` grows.
+                match self { $(Message::$name(m) => m.encode_raw(out)),* }
             }
 
             /// Reads a frame's body as a message of that kind. What comes from a peer goes through
             /// `Packet::from_frame`, which first bounds the parts of a request.
             pub fn decode(kind: u16, body: &[u8]) -> Result<Message, PacketError> {
-                match kind {
-                    $($kind => $name::decode(body).map(Message::$name).map_err(|e| {
-                        PacketError::Malformed { kind: stringify!($name), reason: e.to_string() }
-                    }),)*
-                    kind => Err(PacketError::UnknownKind { kind }),
-                }
+                let mut message: Message = MapRequest::default().into();
+                message.decode_in_place(kind, body).map(|()| message)
+            }
+
+            fn decode_in_place(&mut self, kind: u16, body: &[u8]) -> Result<(), PacketError> {
+                let merged = match kind {
+                    $($kind => {
+                        *self = Message::$name($name::default());
+                        let Message::$name(message) = self else { unreachable!() };
+                        message.merge(body)
+                    })*
+                    kind => return Err(PacketError::UnknownKind { kind }),
+                };
+                merged.map_err(|e| PacketError::Malformed { kind: self.name(), reason: e.to_string() })
             }
         }
 
         $(impl From<$name> for Message {
+            #[inline]
             fn from(message: $name) -> Message { Message::$name(message) }
         })*
     };

@@ -430,6 +430,8 @@ impl Transaction {
         let objects: Vec<ObjectId> =
             body.objects.iter().map(ObjectName::decode).collect::<Result<_, _>>()?;
         let mut transaction = Transaction::new(PgId::from_u64(body.pg));
+        // The log entry that a replica adds must fit too.
+        transaction.ops.reserve(body.ops.len() + 2);
         let mut cut = payload.cutter();
         let (mut expected, mut expected_crcs, mut short) = (0, 0, false);
         for (at, op) in body.ops.into_iter().enumerate() {

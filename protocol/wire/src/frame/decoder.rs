@@ -157,8 +157,12 @@ impl FrameDecoder {
         {
             *input = rest;
             let (checked, payload) = all.split_at(layout.checked_len());
-            let payload: Bytes = Bytes::copy_from_slice(payload);
-            return layout.frame(Bytes::copy_from_slice(checked), Some(payload)).map(Some);
+            return Ok(Some(Frame {
+                header: layout.header,
+                crcs: layout.crcs(checked)?,
+                body: Bytes::copy_from_slice(&checked[..layout.body_len]),
+                payload: Bytes::copy_from_slice(payload),
+            }));
         }
         while !input.is_empty() {
             if let Some(frame) = self.gather(input)? {
