@@ -8,21 +8,20 @@ mod router;
 mod transport;
 pub(crate) mod worker;
 
-use super::reactor::{Alarm, log};
+use super::reactor::{Alarm, Woken, log};
 use crate::clock::Clock;
 use crate::messenger::{BindError, Messenger, MessengerConfig, MessengerEvent};
 use crate::tls::Credentials;
 use nacre_client::{ClientConfig, ClientEffect, ClientEvent, Cluster};
+use nacre_types::Outbox;
 use nacre_wire::{Address, OpError};
 use std::fs::File;
 use std::future::poll_fn;
 use std::io::{self, Read as _};
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Poll, Wake, Waker, ready};
+use std::task::{Poll, Waker, ready};
 use std::time::Duration;
 use tokio::task::AbortHandle;
 use transport::Transport;
@@ -148,47 +147,37 @@ impl Drop for Connection {
     }
 }
 
-/// The waker that the machine knows. It notes the call, and wakes the task that drives the machine.
-struct Woken {
-    is_set: AtomicBool,
-    task: Waker,
-}
-
-impl Wake for Woken {
-    fn wake(self: Arc<Woken>) {
-        self.is_set.store(true, Ordering::Release);
-        self.task.wake_by_ref();
-    }
-}
-
 async fn drive(cluster: Cluster, transport: Rc<Transport>, clock: Clock) {
-    let task: Waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
-    let woken = Arc::new(Woken { is_set: AtomicBool::new(false), task });
-    let waker = Waker::from(woken.clone());
-    let mut alarm = Alarm::new(clock);
-    let step = |event: ClientEvent| {
-        if let ClientEvent::SessionClosed(session) = event
-            && let Some(osd) = transport::osd_of(session)
-        {
-            cluster.identify_session(session, osd);
-        }
-        cluster.set_waker(waker.clone());
+    let woken: Arc<Woken> = Woken::of_this_task().await;
+    cluster.set_waker(Waker::from(woken.clone()));
+    let (mut alarm, mut effects) = (Alarm::new(clock), Outbox::new());
+    let mut step = |event: ClientEvent| {
         let now = clock.now();
         cluster.step(now, event);
         transport.maintain(now);
-        carry_out(&cluster, &transport);
+        cluster.swap_effects(&mut effects);
+        carry_out(&mut effects, &cluster, &transport);
     };
     step(ClientEvent::Tick { wall_ms: clock.wall_ms() });
     loop {
         // This is ready when other tasks need a turn although work is left.
         poll_fn(|cx| {
             for _ in 0..EVENTS_PER_TURN {
-                if woken.is_set.swap(false, Ordering::Acquire) {
+                if woken.take() {
                     step(ClientEvent::Wake);
-                } else if let Poll::Ready(event) = pin!(transport.next_event()).poll(cx) {
-                    to_event(event).into_iter().for_each(step);
+                } else if let Poll::Ready(event) = transport.poll_event(cx) {
+                    if let MessengerEvent::Received { from, packet } = *event {
+                        step(ClientEvent::Received { from, packet });
+                    } else if let Some(event) = to_event(*event) {
+                        if let ClientEvent::SessionClosed(session) = event
+                            && let Some(osd) = transport::osd_of(session)
+                        {
+                            cluster.identify_session(session, osd);
+                        }
+                        step(event);
+                    }
                 } else {
-                    ready!(pin!(alarm.wait(cluster.next_deadline())).poll(cx));
+                    ready!(alarm.poll(cx, cluster.next_deadline()));
                     step(ClientEvent::Tick { wall_ms: clock.wall_ms() });
                     break;
                 }
@@ -220,9 +209,12 @@ fn to_event(event: MessengerEvent) -> Option<ClientEvent> {
     }
 }
 
-fn carry_out(cluster: &Cluster, transport: &Transport) {
-    for effect in cluster.take_effects() {
+fn carry_out(effects: &mut Outbox<ClientEffect>, cluster: &Cluster, transport: &Transport) {
+    for effect in effects.drain() {
         match effect {
+            ClientEffect::Send { ref to, ref packet } if !transport.has_workers() => {
+                transport.messenger.send_borrowed(to, packet);
+            }
             ClientEffect::Send { to, packet } => transport.send(to, packet, cluster.inflight().0),
             ClientEffect::CloseSession(session) => transport.close_session(session),
             ClientEffect::Log { level, text } => log(level, &text),

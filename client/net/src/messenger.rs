@@ -59,7 +59,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -236,6 +236,12 @@ impl Messenger {
 
     /// Queues a packet and returns. A packet to a session that is no more is dropped silently.
     pub fn send(&self, to: Address, packet: Packet) {
+        self.send_borrowed(&to, &packet);
+    }
+
+    /// Like [`Messenger::send`], without moving the packet.
+    #[doc(hidden)]
+    pub fn send_borrowed(&self, to: &Address, packet: &Packet) {
         if !self.inner.stopping.get() {
             self.inner.send(to, packet);
         }
@@ -243,19 +249,28 @@ impl Messenger {
 
     /// The next event, if one is there.
     pub fn try_event(&self) -> Option<MessengerEvent> {
-        self.inner.next_event(|| self.inner.inbox.pop())
+        self.try_boxed_event().map(|event| *event)
     }
 
     /// Waits for the next event. Safe to cancel.
     pub async fn next_event(&self) -> MessengerEvent {
-        std::future::poll_fn(|cx| {
-            let pop = || match self.inner.inbox.poll_next(cx) {
-                Poll::Ready(event) => Some(event),
-                Poll::Pending => None,
-            };
-            self.inner.next_event(pop).map_or(Poll::Pending, Poll::Ready)
-        })
-        .await
+        *std::future::poll_fn(|cx| self.poll_boxed_event(cx)).await
+    }
+
+    /// Like [`Messenger::try_event`], without moving the event.
+    #[doc(hidden)]
+    pub fn try_boxed_event(&self) -> Option<Box<MessengerEvent>> {
+        self.inner.next_event()
+    }
+
+    /// Like [`Messenger::next_event`], without moving the event.
+    #[doc(hidden)]
+    pub fn poll_boxed_event(&self, cx: &mut Context<'_>) -> Poll<Box<MessengerEvent>> {
+        let Some(event) = self.inner.next_event() else {
+            self.inner.inbox.wake_on_event(cx);
+            return Poll::Pending;
+        };
+        Poll::Ready(event)
     }
 
     /// The monitors `AnyMon` may choose from, name and address. An existing session stays.
@@ -311,12 +326,12 @@ impl Drop for Messenger {
 }
 
 impl Inner {
-    fn send(self: &Rc<Inner>, to: Address, packet: Packet) {
-        let (route, address) = match to {
+    fn send(self: &Rc<Inner>, to: &Address, packet: &Packet) {
+        let (route, address): (Route, &str) = match to {
             Address::Session(id) => {
-                let session = self.sessions.borrow().get(&id).cloned();
+                let session = self.sessions.borrow().get(id).cloned();
                 if let Some(session) = session {
-                    self.enqueue(&session, &packet);
+                    self.enqueue(&session, packet);
                 }
                 return;
             }
@@ -324,12 +339,12 @@ impl Inner {
                 if self.cluster_endpoint.borrow().is_some()
                     && matches!(packet.lane(), Lane::Replication | Lane::Recovery) =>
             {
-                (Route::Replica(id), address)
+                (Route::Replica(*id), address)
             }
-            Address::Osd { id, address } => (Route::Osd(id), address),
-            Address::Mds { name, address } => (Route::Mds(name), address),
-            Address::Mon { name, address } => (Route::Mon(name), address),
-            Address::AnyMon => (Route::AnyMon, String::new()),
+            Address::Osd { id, address } => (Route::Osd(*id), address),
+            Address::Mds { name, address } => (Route::Mds(name.clone()), address),
+            Address::Mon { name, address } => (Route::Mon(name.clone()), address),
+            Address::AnyMon => (Route::AnyMon, ""),
         };
         let known = self.routes.borrow().get(&route).copied();
         let known = known.and_then(|id| self.sessions.borrow().get(&id).cloned());
@@ -340,13 +355,13 @@ impl Inner {
                     self.forget_route(&stale);
                     stale.end(explain::CODE_NORMAL, "the peer's address changed");
                 }
-                let session = self.new_session(Some((route.clone(), address)));
+                let session = self.new_session(Some((route.clone(), address.into())));
                 self.routes.borrow_mut().insert(route, session.id);
                 tokio::task::spawn_local(dial::run(self.clone(), session.clone()));
                 session
             }
         };
-        self.enqueue(&session, &packet);
+        self.enqueue(&session, packet);
     }
 
     fn enqueue(self: &Rc<Inner>, session: &Rc<Session>, packet: &Packet) {

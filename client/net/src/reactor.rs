@@ -3,9 +3,12 @@
 use crate::clock::Clock;
 use nacre_types::Instant;
 use nacre_wire::messages::LogLevel;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker, ready};
 use tokio::runtime::LocalOptions;
 use tokio::time::Sleep;
 
@@ -43,30 +46,87 @@ pub struct Alarm {
     clock: Clock,
     deadline: Option<Instant>,
     sleep: Pin<Box<Sleep>>,
+    /// It wakes this task.
+    waker: Waker,
 }
 
 impl Alarm {
     /// An alarm that is not set.
     pub fn new(clock: Clock) -> Alarm {
         let sleep = Box::pin(tokio::time::sleep_until(clock.at(Instant::ZERO)));
-        Alarm { clock, deadline: None, sleep }
+        Alarm { clock, deadline: None, sleep, waker: Waker::noop().clone() }
     }
 
     /// Ready once `deadline` has passed; never for none. Cancel-safe.
     pub async fn wait(&mut self, deadline: Option<Instant>) {
-        let Some(at) = deadline else { return std::future::pending().await };
+        poll_fn(|cx| self.poll(cx, deadline)).await;
+    }
+
+    /// One poll of [`Alarm::wait`].
+    #[inline]
+    pub fn poll(&mut self, cx: &mut Context<'_>, deadline: Option<Instant>) -> Poll<()> {
+        let Some(at) = deadline else { return Poll::Pending };
+        let is_set: bool = self.deadline.is_some_and(|set| set <= at);
+        if is_set && !self.sleep.is_elapsed() && self.waker.will_wake(cx.waker()) {
+            return Poll::Pending;
+        }
+        self.poll_sleep(cx, at)
+    }
+
+    fn poll_sleep(&mut self, cx: &mut Context<'_>, at: Instant) -> Poll<()> {
+        self.waker.clone_from(cx.waker());
         loop {
             let set: Instant = self.deadline.filter(|&set| set <= at).unwrap_or_else(|| {
                 self.sleep.as_mut().reset(self.clock.at(at));
                 at
             });
             self.deadline = Some(set);
-            self.sleep.as_mut().await;
+            // Out of budget, the sleep would not register the waker.
+            ready!(Pin::new(&mut tokio::task::unconstrained(self.sleep.as_mut())).poll(cx));
             // A sleep must not be polled again once it has ended.
             self.deadline = None;
             if set == at {
-                return;
+                return Poll::Ready(());
             }
+        }
+    }
+}
+
+/// A waker that notes its calls, so that a task polls the sources of rare events only when one of
+/// them has something.
+#[doc(hidden)]
+pub struct Woken {
+    is_set: AtomicBool,
+    task: Waker,
+}
+
+impl Woken {
+    /// One that wakes the calling task. It starts as if it had been woken.
+    pub async fn of_this_task() -> Arc<Woken> {
+        let task: Waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+        Arc::new(Woken { is_set: AtomicBool::new(true), task })
+    }
+
+    #[inline]
+    pub fn is_set(&self) -> bool {
+        self.is_set.load(Ordering::Acquire)
+    }
+
+    /// Whether it was woken since the last call.
+    #[inline]
+    pub fn take(&self) -> bool {
+        self.is_set() && self.is_set.swap(false, Ordering::Acquire)
+    }
+}
+
+impl Wake for Woken {
+    fn wake(self: Arc<Woken>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Woken>) {
+        if !self.is_set.swap(true, Ordering::AcqRel) {
+            self.task.wake_by_ref();
         }
     }
 }

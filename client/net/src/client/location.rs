@@ -16,7 +16,10 @@ type Location = Vec<(String, String)>;
 /// a pod that of its node.
 pub(super) fn apply(cluster: &Cluster, given: Option<Location>) {
     let Some(location) = given else {
-        let names = std::env::var("NODE_NAME").into_iter().chain([host_name()]);
+        // Hosts are named without their domain, unless an operator has named them after its nodes.
+        let node: Option<String> = std::env::var("NODE_NAME").ok();
+        let short = node.as_deref().and_then(|name| Some(name.split_once('.')?.0.to_owned()));
+        let names = node.into_iter().chain(short).chain([host_name()]);
         return cluster.set_location(names.map(|name| ("host".into(), name)).collect());
     };
     cluster.set_location(location.clone());

@@ -42,7 +42,7 @@ struct Workers {
     /// The worker of the first OSD. Later ones follow in turn.
     first_worker: usize,
     /// Holds one round: an event from each source, or the ends of a failed link's sessions.
-    ready: VecDeque<MessengerEvent>,
+    ready: VecDeque<Box<MessengerEvent>>,
     next_maintenance: Instant,
 }
 
@@ -117,13 +117,21 @@ impl Transport {
         self.messenger.close_session(direct.unwrap_or(session));
     }
 
-    /// Safe to cancel. It does not watch a link that `send` opens meanwhile.
-    pub async fn next_event(&self) -> MessengerEvent {
-        std::future::poll_fn(|cx| match &mut *self.workers.borrow_mut() {
+    pub fn has_workers(&self) -> bool {
+        self.workers.borrow().is_some()
+    }
+
+    /// It does not watch a link that `send` opens afterwards.
+    pub fn poll_event(&self, cx: &mut Context<'_>) -> Poll<Box<MessengerEvent>> {
+        match &mut *self.workers.borrow_mut() {
             Some(workers) => workers.next(&self.messenger, cx).map_or(Poll::Pending, Poll::Ready),
-            None => poll_event(&self.messenger, cx),
-        })
-        .await
+            None => self.messenger.poll_boxed_event(cx),
+        }
+    }
+
+    #[cfg(test)]
+    pub async fn next_event(&self) -> MessengerEvent {
+        *std::future::poll_fn(|cx| self.poll_event(cx)).await
     }
 
     /// See [`MAINTENANCE_PERIOD`].
@@ -164,15 +172,15 @@ impl Workers {
     }
 
     /// Polls all sources in turn, so that none delays another.
-    fn next(&mut self, messenger: &Messenger, cx: &mut Context<'_>) -> Option<MessengerEvent> {
+    fn next(&mut self, messenger: &Messenger, cx: &mut Context<'_>) -> Option<Box<MessengerEvent>> {
         let mut has_progress = true;
         while self.ready.is_empty() && std::mem::take(&mut has_progress) {
-            if let Poll::Ready(event) = poll_event(messenger, cx) {
+            if let Poll::Ready(event) = messenger.poll_boxed_event(cx) {
                 self.on_event(Path::Direct, event);
             }
             for worker in 0..self.slots.len() {
                 match self.slots[worker].link.as_mut().map(|link| link.poll_event(cx)) {
-                    Some(Poll::Ready(Some(event))) => self.on_event(Path::Worker, event),
+                    Some(Poll::Ready(Some(event))) => self.on_event(Path::Worker, event.into()),
                     Some(Poll::Ready(None)) => self.on_link_ended(worker),
                     Some(Poll::Pending) | None => continue,
                 }
@@ -182,9 +190,9 @@ impl Workers {
         self.ready.pop_front()
     }
 
-    fn on_event(&mut self, path: Path, mut event: MessengerEvent) {
+    fn on_event(&mut self, path: Path, mut event: Box<MessengerEvent>) {
         use MessengerEvent::{ConnectFailed, Received, SessionClosed, SessionOpened};
-        match (path, &mut event) {
+        match (path, &mut *event) {
             (_, Received { from: Peer { session, entity: EntityName::Osd(id) }, packet }) => {
                 self.osd(*id).router.on_received(packet);
                 *session = session_of(*id);
@@ -229,12 +237,8 @@ impl Workers {
     fn fall_back(&mut self, id: OsdId) {
         self.osd(id).router.disable_worker();
         let (session, peer) = (session_of(id), Some(EntityName::Osd(id)));
-        self.ready.push_back(MessengerEvent::SessionClosed { session, peer });
+        self.ready.push_back(MessengerEvent::SessionClosed { session, peer }.into());
     }
-}
-
-fn poll_event(messenger: &Messenger, cx: &mut Context<'_>) -> Poll<MessengerEvent> {
-    std::pin::pin!(messenger.next_event()).poll(cx)
 }
 
 pub(super) fn session_of(id: OsdId) -> SessionId {

@@ -136,6 +136,10 @@ impl Slot {
         self.frames.update(|frames| frames.min(2 * BUSY_FRAMES) * 7 / 8);
     }
 
+    pub fn is_open(&self) -> bool {
+        self.link.borrow().is_some()
+    }
+
     pub fn link(&self) -> Option<Rc<Link>> {
         self.link.borrow().clone()
     }

@@ -30,7 +30,7 @@ pub(super) struct Following {
     /// Sessions that were reported as closed. What they have left in the inbox is dropped.
     revoked: BTreeSet<SessionId>,
     /// Events that come before the inbox's.
-    ahead: VecDeque<MessengerEvent>,
+    ahead: VecDeque<Box<MessengerEvent>>,
 }
 
 impl Messenger {
@@ -46,19 +46,16 @@ impl Messenger {
 }
 
 impl Inner {
-    /// The next event for the reactor. `pop` takes one from the inbox.
-    pub(super) fn next_event(
-        self: &Rc<Inner>,
-        mut pop: impl FnMut() -> Option<MessengerEvent>,
-    ) -> Option<MessengerEvent> {
+    /// The next event for the reactor.
+    pub(super) fn next_event(self: &Rc<Inner>) -> Option<Box<MessengerEvent>> {
         loop {
             if let Some(event) = self.following.borrow_mut().ahead.pop_front() {
                 return Some(event);
             }
-            let event = pop()?;
+            let event = self.inbox.pop()?;
             let is_revoked =
                 |session: SessionId| self.following.borrow().revoked.contains(&session);
-            match &event {
+            match &*event {
                 MessengerEvent::Received { from, .. } | MessengerEvent::SessionOpened(from)
                     if is_revoked(from.session) => {}
                 MessengerEvent::SessionClosed { session, .. } if is_revoked(*session) => {
@@ -191,7 +188,7 @@ impl Inner {
                 session.end(explain::CODE_REVOKED, &revoked_reason());
                 let closed =
                     MessengerEvent::SessionClosed { session: session.id, peer: Some(entity) };
-                following.ahead.push_back(closed);
+                following.ahead.push_back(closed.into());
             }
         }
     }

@@ -16,7 +16,8 @@ pub(super) struct Inbox {
 }
 
 struct Entry {
-    event: MessengerEvent,
+    /// An event is large, and would be copied by each function on its way.
+    event: Box<MessengerEvent>,
     /// Tag of the entity it came from; 0 for news.
     who: u64,
     bytes: u64,
@@ -43,8 +44,14 @@ impl Inbox {
     }
 
     /// Takes an event in; `who` is the tag of the entity that caused it.
-    pub fn push(&self, event: MessengerEvent, who: u64, bytes: usize, urgent: bool) {
-        let bytes = (bytes + EVENT_BYTES) as u64;
+    pub fn push(
+        &self,
+        event: impl Into<Box<MessengerEvent>>,
+        who: u64,
+        bytes: usize,
+        urgent: bool,
+    ) {
+        let (event, bytes) = (event.into(), (bytes + EVENT_BYTES) as u64);
         let mut state = self.state.borrow_mut();
         state.shares.charge(&who, bytes);
         let queue = if urgent { &mut state.urgent } else { &mut state.rest };
@@ -57,7 +64,7 @@ impl Inbox {
     }
 
     /// The next event, urgent ones first. Wakes the readers that wait once it is half empty.
-    pub fn pop(&self) -> Option<MessengerEvent> {
+    pub fn pop(&self) -> Option<Box<MessengerEvent>> {
         let mut state = self.state.borrow_mut();
         let Entry { event, who, bytes } = match state.urgent.pop_front() {
             Some(entry) => entry,
@@ -72,14 +79,11 @@ impl Inbox {
         Some(event)
     }
 
-    /// The next event, or has the task woken when one comes. Only the last task to ask is woken.
-    pub fn poll_next(&self, cx: &mut Context<'_>) -> Poll<MessengerEvent> {
-        match self.pop() {
-            Some(event) => Poll::Ready(event),
-            None => {
-                self.state.borrow_mut().reactor = Some(cx.waker().clone());
-                Poll::Pending
-            }
+    /// Has the task woken when the next event comes. Only the last task to ask is woken.
+    pub fn wake_on_event(&self, cx: &Context<'_>) {
+        let reactor: &mut Option<Waker> = &mut self.state.borrow_mut().reactor;
+        if reactor.as_ref().is_none_or(|known| !known.will_wake(cx.waker())) {
+            *reactor = Some(cx.waker().clone());
         }
     }
 

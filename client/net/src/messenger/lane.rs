@@ -11,6 +11,8 @@ use std::task::{Context, Poll, Waker};
 
 /// Copying this much costs less than a chunk of its own.
 const GATHER_BYTES_MAX: usize = 16 << 10;
+/// The same for a bulk connection, whose writer copies the chunks itself.
+const BULK_GATHER_BYTES_MAX: usize = 2 << 10;
 /// The gathering buffer is allocated in this size and passed on when it is full.
 const BUFFER_BYTES: usize = 64 << 10;
 /// What most heads fit in; a longer one makes the buffer grow.
@@ -33,10 +35,11 @@ struct State {
 impl Lane {
     /// Appends a packet's frame and says how many bytes it has. One that is too large to be sent is
     /// not queued.
-    pub fn push(&self, packet: &Packet) -> Result<usize, FrameError> {
+    pub fn push(&self, packet: &Packet, is_bulk: bool) -> Result<usize, FrameError> {
         let state = &mut *self.state.borrow_mut();
         let payload = &packet.data.bytes;
-        let gathered = if payload.len() <= GATHER_BYTES_MAX { payload.len() } else { 0 };
+        let gather_max: usize = if is_bulk { BULK_GATHER_BYTES_MAX } else { GATHER_BYTES_MAX };
+        let gathered = if payload.len() <= gather_max { payload.len() } else { 0 };
         if state.bytes == 0 {
             // The start of the buffer is still in the CPU's cache.
             let _ = state.tail.try_reclaim(BUFFER_BYTES);
@@ -51,7 +54,7 @@ impl Lane {
         let head_start = state.tail.len();
         packet.write_head(&mut state.tail)?;
         let bytes = state.tail.len() - head_start + payload.len();
-        if payload.len() <= GATHER_BYTES_MAX {
+        if payload.len() <= gather_max {
             state.tail.extend_from_slice(payload);
         } else {
             state.chunks.push(state.tail.split().freeze());

@@ -40,6 +40,8 @@ const REPORTED_PEERS_MAX: usize = 50;
 pub(super) struct Renewal {
     /// What new connections present and trust.
     in_use: RefCell<Credentials>,
+    /// The Unix time from which `in_use` is to be renewed. Parsing it is most of an idle client's work.
+    due_at: Cell<Option<i64>>,
     /// The file lacks the CAs that are in use.
     is_unsaved: Cell<bool>,
     asked: Cell<Option<RequestId>>,
@@ -54,6 +56,7 @@ impl Renewal {
     pub fn new(credentials: &Credentials) -> Renewal {
         Renewal {
             in_use: RefCell::new(credentials.clone()),
+            due_at: Cell::default(),
             is_unsaved: Cell::default(),
             asked: Cell::default(),
             asked_key: RefCell::default(),
@@ -191,6 +194,7 @@ impl Inner {
             Err(why) => return self.log.warn(|| format!("cannot use the new credential: {why}")),
         }
         self.renewal.in_use.replace(new.clone());
+        self.renewal.due_at.set(None);
         if new.cert_pem != old.cert_pem {
             tracing::info!("renewed the certificate of {}", new.entity);
             let is_other = new.key_pem != old.key_pem || new.issuing_ca() != old.issuing_ca();
@@ -250,9 +254,13 @@ impl Inner {
     fn signing_request(&self) -> Option<String> {
         let is_paused = self.renewal.paused_until.get().is_some_and(|until| Instant::now() < until);
         let credentials = self.renewal.in_use.borrow();
-        let is_due = seconds_left(&credentials) <= RENEW_SECONDS
-            || credentials.issuing_ca() < credentials.newest_ca();
-        if is_paused || !is_due {
+        let due_at: i64 = self.renewal.due_at.get().unwrap_or_else(|| {
+            let is_of_old_ca: bool = credentials.issuing_ca() < credentials.newest_ca();
+            let end: i64 = credentials.expires_at().unwrap_or(i64::MAX);
+            if is_of_old_ca { i64::MIN } else { end.saturating_sub(RENEW_SECONDS) }
+        });
+        self.renewal.due_at.set(Some(due_at));
+        if is_paused || seconds_until(due_at) > 0 {
             return None;
         }
         if !credentials.is_renewable() {
@@ -278,7 +286,7 @@ impl Inner {
         let request = RequestId { client: ClientId::claimed(number), seq: 1 };
         self.renewal.asked.set(Some(request));
         let command = Command { json: Renew { csr }.to_json(), ..Command::default() };
-        self.send(Address::AnyMon, Packet::new(Epoch::ZERO, command).request(request));
+        self.send(&Address::AnyMon, &Packet::new(Epoch::ZERO, command).request(request));
     }
 
     /// Handles a monitor's packet if it answers the request for a certificate.

@@ -108,7 +108,7 @@ impl Session {
         if self.has_ended() {
             return Ok(false);
         }
-        let bytes = self.lanes[lane.index()].push(packet)?;
+        let bytes = self.lanes[lane.index()].push(packet, self.bulk[lane.index()].is_open())?;
         self.queued.set(self.queued.get() + bytes);
         let has_room = self.unread.borrow_mut().as_mut().is_none_or(|unread| unread.grow(bytes));
         if !has_room {

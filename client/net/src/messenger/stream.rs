@@ -213,15 +213,16 @@ fn deliver(reader: &Reader<'_>, frame: Frame) -> Result<(), End> {
     }
     // Decoded messages take more memory than their bytes.
     let bytes = frame.body.remaining() * 2 + frame.payload.len() + frame.crcs.len() * 4;
-    match Packet::from_frame(frame) {
-        Ok(packet) => {
+    let from: Peer = peer.clone();
+    let mut event = Box::write(
+        Box::new_uninit(),
+        MessengerEvent::Received { from, packet: Packet::placeholder() },
+    );
+    let MessengerEvent::Received { packet, .. } = &mut *event else { unreachable!() };
+    match packet.read_frame(frame) {
+        Ok(()) => {
             let bytes = bytes + packet.parts_bytes();
-            inner.inbox.push(
-                MessengerEvent::Received { from: peer.clone(), packet },
-                who,
-                bytes,
-                urgent,
-            );
+            inner.inbox.push(event, who, bytes, urgent);
             Ok(())
         }
         Err(error @ PacketError::UnknownKind { .. }) => {

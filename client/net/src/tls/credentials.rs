@@ -94,6 +94,13 @@ impl Credentials {
         Ok(credentials)
     }
 
+    /// Whether a file has this very certificate, which costs much less to find out than loading it.
+    pub(super) fn is_certificate_in(&self, path: &Path) -> bool {
+        let text =
+            File::open(path).and_then(|file| nacre_os::text::read(file.take(FILE_BYTES_MAX)));
+        text.is_ok_and(|text| text.contains(&self.cert_pem))
+    }
+
     /// The credentials a TOML text holds, or a sentence on what is wrong with it.
     pub fn from_toml(text: &str) -> Result<Credentials, String> {
         let text: Text = toml::from_str(text).map_err(|e| match e.span() {

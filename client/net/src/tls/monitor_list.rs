@@ -116,6 +116,7 @@ impl Credentials {
         let Some(one) = all.iter_mut().find(|one| one.is_for(self) && is_due(one)) else { return };
         one.read_at = Instant::now();
         if one.path.is_file()
+            && !self.is_certificate_in(&one.path)
             && let Ok(new) = Credentials::load(&one.path)
             && new.entity == self.entity
             && new.continues(self)

@@ -18,7 +18,7 @@ const AHEAD_BYTES: usize = 64 << 10;
 /// After this much, the reactor's other tasks get a turn.
 const TURN_BYTES: u64 = 1 << 20;
 /// Unencrypted chunks that one system call sends.
-const CHUNKS: usize = 16;
+const CHUNKS: usize = 64;
 
 thread_local! {
     /// All connections of a thread use this memory in turn, so it stays in the cache. Only a sender
