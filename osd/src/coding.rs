@@ -96,6 +96,9 @@ impl Pg {
 
     pub(crate) fn coding_deadline(&self) -> Option<Instant> {
         let coding = &self.coding;
+        if coding.calls.is_empty() && coding.gathers.is_empty() {
+            return coding.wake_at;
+        }
         let calls = coding.calls.values().map(|call| call.resend_at);
         let gathers = coding.gathers.values().map(|gather| gather.late_at);
         calls.chain(gathers).chain(coding.wake_at).min()

@@ -38,7 +38,7 @@ use maps_keeper::MapsKeeper;
 use nacre_maps::{AuthMap, OsdMap};
 use nacre_store::{ObjectStore, StoreError, StoreEvent};
 use nacre_types::wording::Phrase;
-use nacre_types::{Epoch, Instant, Machine, Outbox, PgId, Rng};
+use nacre_types::{Epoch, Instant, Machine, Outbox, PgId, Rng, SequenceMap};
 use nacre_wire::messages::{HostState, LogLevel};
 use nacre_wire::{Address, Message, Packet, SessionId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -106,7 +106,7 @@ pub(crate) struct Core<S> {
     /// Those of the step before.
     pub touched_last: Vec<PgId>,
     pub pg_timers: BTreeSet<(Instant, PgId)>,
-    pub pg_timer_of: BTreeMap<PgId, Instant>,
+    pub pg_timer_of: SequenceMap<Instant>,
     /// What `open` had to say.
     pub pending: Vec<OsdEffect>,
 }
@@ -171,14 +171,15 @@ impl<S: ObjectStore> Machine for Osd<S> {
     type Event = OsdEvent;
     type Effect = OsdEffect;
 
-    fn step(&mut self, now: Instant, event: OsdEvent, out: &mut Outbox<OsdEffect>) {
+    fn step(&mut self, now: Instant, mut event: OsdEvent, out: &mut Outbox<OsdEffect>) {
         if self.core.phase == Phase::Stopped {
             return self.step_stopped(now, event, out);
         }
-        for effect in self.core.pending.drain(..) {
-            out.push(effect);
+        if !self.core.pending.is_empty() {
+            self.core.pending.drain(..).for_each(|effect| out.push(effect));
         }
-        if now.since(self.core.last_step) > self.core.config.tunables.heartbeat_grace / 2 {
+        let pause_ns: u128 = now.0.saturating_sub(self.core.last_step.0).into();
+        if pause_ns > self.core.config.tunables.heartbeat_grace.as_nanos() / 2 {
             // Stalled ourselves: what others did meanwhile has not been read yet.
             self.core.heartbeat.forgive(now);
         }
@@ -189,7 +190,7 @@ impl<S: ObjectStore> Machine for Osd<S> {
                 self.core.wall_offset = wall_ms as i64 - now.as_millis() as i64;
                 self.tick(now, out);
             }
-            OsdEvent::Received { from, packet } => self.receive(now, from, packet, out),
+            OsdEvent::Received { from, ref mut packet } => self.receive(now, from, packet, out),
             OsdEvent::SessionClosed(session) => self.session_closed(now, session, out),
             OsdEvent::PeerRefused { osd, address } => self.peer_refused(now, osd, &address, out),
             OsdEvent::Disk(_) | OsdEvent::KvFlushed { .. } | OsdEvent::Gathered => {
@@ -217,7 +218,7 @@ impl<S: ObjectStore> Machine for Osd<S> {
             return self.core.seal.stop_deadline();
         }
         let pgs = self.core.pg_timers.first().map(|(at, _)| *at);
-        pgs.into_iter().chain([self.own_deadline()]).min()
+        Some(self.own_deadline().min(pgs.unwrap_or(Instant::MAX)))
     }
 
     /// What the last step left behind: PGs it did not touch are as they were.
@@ -277,11 +278,15 @@ impl<S: ObjectStore> Osd<S> {
                 idle = false;
                 self.store_event(now, event, out);
             }
-            for packet in std::mem::take(&mut self.core.shared.own_packets) {
+            if !self.core.shared.own_packets.is_empty() {
                 idle = false;
-                self.on_shard_packet(now, self.core.config.id, packet, out);
+                for packet in std::mem::take(&mut self.core.shared.own_packets) {
+                    self.on_shard_packet(now, self.core.config.id, packet, out);
+                }
             }
-            self.core.requests.kick.extend(self.core.shared.throttle.turns(now));
+            if self.core.shared.throttle.has_waiters() {
+                self.core.requests.kick.extend(self.core.shared.throttle.turns(now));
+            }
             if !self.core.requests.kick.is_empty() {
                 idle = false;
                 for id in std::mem::take(&mut self.core.requests.kick) {
@@ -294,7 +299,9 @@ impl<S: ObjectStore> Osd<S> {
                 self.core.touch(id);
                 self.meet_again(now, id, out);
             }
-            idle &= self.core.phase == Phase::Stopped || !self.run_qos(now, out);
+            if self.core.shared.qos.has_work() {
+                idle &= self.core.phase == Phase::Stopped || !self.run_qos(now, out);
+            }
             if idle || self.core.phase == Phase::Stopped {
                 break;
             }
@@ -311,7 +318,7 @@ impl<S: ObjectStore> Osd<S> {
                     }
                     self.core.history.has_written |= !matches!(what, PgPurpose::Scrub(_));
                     self.with_pg(now, out, pg, |pg, ctx| {
-                        if pg.interval() == interval && *pg.state() != State::Reset {
+                        if pg.interval() == interval && !matches!(pg.state(), State::Reset) {
                             pg.on_committed(ctx, what);
                         }
                     });
@@ -336,7 +343,7 @@ impl<S: ObjectStore> Osd<S> {
                     self.on_shard_read(now, call, result, out);
                 } else if let Some(Purpose::Pg { pg, interval, what }) = purpose {
                     self.with_pg(now, out, pg, |pg, ctx| {
-                        if pg.interval() == interval && *pg.state() != State::Reset {
+                        if pg.interval() == interval && !matches!(pg.state(), State::Reset) {
                             pg.on_read(ctx, what, result);
                         }
                     });
@@ -356,14 +363,14 @@ impl<S: ObjectStore> Osd<S> {
         let now = self.core.last_step;
         for &id in &self.core.touched {
             let deadline = self.pgs.get(&id).and_then(|pg| pg.next_deadline(resend, now));
-            if deadline == self.core.pg_timer_of.get(&id).copied() {
+            if deadline == self.core.pg_timer_of.get(&id.as_u64()).copied() {
                 continue;
             }
-            if let Some(old) = self.core.pg_timer_of.remove(&id) {
+            if let Some(old) = self.core.pg_timer_of.remove(&id.as_u64()) {
                 self.core.pg_timers.remove(&(old, id));
             }
             if let Some(at) = deadline {
-                self.core.pg_timer_of.insert(id, at);
+                self.core.pg_timer_of.insert(id.as_u64(), at);
                 self.core.pg_timers.insert((at, id));
             }
         }

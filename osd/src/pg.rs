@@ -119,7 +119,7 @@ impl Pg {
 
     /// Whether this OSD is the primary and has activated the PG. False on every replica.
     pub fn is_active(&self) -> bool {
-        self.state == State::Active
+        matches!(self.state, State::Active)
     }
 
     pub(crate) fn state_since(&self) -> Instant {
@@ -149,6 +149,9 @@ impl Pg {
     /// Everyone a write is shipped to besides this OSD: acting members and backfill targets.
     pub(crate) fn replicas(&self) -> Vec<OsdId> {
         let acting = self.members.acting.iter().copied().filter(|&osd| osd != self.me);
+        if self.backfill_targets.is_empty() {
+            return acting.collect();
+        }
         let others =
             self.backfill_targets.iter().copied().filter(|&osd| !self.members.is_acting(osd));
         acting.chain(others).collect()

@@ -64,7 +64,11 @@ impl Qos {
                 tenant: request.tenant(),
                 bytes: request.nominal_bytes(),
                 received: request.received,
-                unpaid: self.limits.charges(request),
+                unpaid: if self.limits.is_empty() {
+                    Vec::new()
+                } else {
+                    self.limits.charges(request)
+                },
                 step: Step::Started(None),
             };
             ticket.advance(now, key, &mut self.limits, &mut self.shares);
@@ -78,6 +82,12 @@ impl Qos {
             Step::Queued(_) => Some(Needs::Room),
             Step::Started(_) => None,
         }
+    }
+
+    /// Whether a request or a booking waits for anything.
+    #[inline]
+    pub fn has_work(&self) -> bool {
+        self.limits.has_work() || self.shares.has_queue()
     }
 
     /// A request that has waited, and may start now or waits for something else.
@@ -116,7 +126,11 @@ impl Qos {
         }
     }
 
+    #[inline]
     pub fn next_deadline(&self) -> Instant {
+        if !self.has_work() {
+            return Instant::MAX;
+        }
         self.limits.next_deadline().min(self.shares.next_deadline())
     }
 }

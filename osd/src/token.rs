@@ -1,8 +1,8 @@
 //! Tokens of store requests: what each commit or read was for, and the guard against answers that
 //! come too late.
 
-use nacre_types::{EVersion, Epoch, Instant, ObjectId, OsdId, PgId};
-use std::collections::{BTreeMap, VecDeque};
+use nacre_types::{EVersion, Epoch, Instant, ObjectId, OsdId, PgId, SequenceMap};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// What a store request was for.
@@ -79,7 +79,7 @@ pub struct Tokens {
     /// The time of the current step.
     now: Instant,
     /// Each with the time at which it was issued.
-    purposes: BTreeMap<u64, (Purpose, Instant)>,
+    purposes: SequenceMap<(Purpose, Instant)>,
     /// By when which token had been issued, now and then: for telling how old a request is.
     marks: VecDeque<(Instant, u64)>,
 }
@@ -112,11 +112,15 @@ impl Tokens {
     }
 
     /// Called at every step: notes the time now and then.
+    #[inline]
     pub fn mark(&mut self, now: Instant) {
         self.now = now;
-        if self.marks.back().is_some_and(|&(at, _)| now.since(at) < MARK_INTERVAL) {
-            return;
+        if self.marks.back().is_none_or(|&(at, _)| now >= at + MARK_INTERVAL) {
+            self.add_mark(now);
         }
+    }
+
+    fn add_mark(&mut self, now: Instant) {
         let oldest = self.purposes.first_key_value().map_or(self.last, |(&token, _)| token);
         while self.marks.get(1).is_some_and(|&(_, token)| token < oldest) {
             self.marks.pop_front();

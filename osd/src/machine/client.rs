@@ -8,6 +8,7 @@ use crate::objects::{listing, rights};
 use crate::operations::replica_reads::is_replica_read;
 use crate::pg::state::pipeline::{ClientOp, Stage};
 use crate::stages::Stopwatch;
+use nacre_maps::OsdMap;
 use nacre_store::ObjectStore;
 use nacre_types::{
     ClientId, Epoch, Feature, Instant, Needs, ObjectId, Outbox, PgId, RequestId, mutant,
@@ -37,13 +38,12 @@ impl<S: ObjectStore> Osd<S> {
         &mut self,
         now: Instant,
         from: Peer,
-        packet: Packet,
+        packet: &mut Packet,
         out: &mut Outbox<OsdEffect>,
     ) {
         if self.core.phase == Phase::Stopped {
             return;
         }
-        let mut packet = packet;
         if !mutant!(NumbersShared) {
             packet.request.client = ClientId::of(&from.entity, packet.request.client.number);
         }
@@ -52,7 +52,7 @@ impl<S: ObjectStore> Osd<S> {
             let text = format!(
                 "at most {ROLLBACKS_MAX} rollbacks and {SOURCES_MAX} sources, named first in a request"
             );
-            return self.refuse_op(Asked::of(&from, &packet), ErrorCode::TooLarge, text, out);
+            return self.refuse_op(Asked::of(&from, packet), ErrorCode::TooLarge, text, out);
         }
         let may_change = self.may_not_know_yet(&packet.message);
         let not_yet = |code| match code {
@@ -66,7 +66,7 @@ impl<S: ObjectStore> Osd<S> {
                     "{} has not yet received the authmap from a monitor",
                     self.core.config.id
                 );
-                return self.refuse_op(Asked::of(&from, &packet), ErrorCode::TryAgain, text, out);
+                return self.refuse_op(Asked::of(&from, packet), ErrorCode::TryAgain, text, out);
             }
             Some(auth) if !rights::has_any(auth, &from.entity) => {
                 let text = format!(
@@ -74,16 +74,16 @@ impl<S: ObjectStore> Osd<S> {
                     from.entity
                 );
                 let code = not_yet(ErrorCode::NotPermitted);
-                return self.refuse_op(Asked::of(&from, &packet), code, text, out);
+                return self.refuse_op(Asked::of(&from, packet), code, text, out);
             }
             Some(_) => {}
         }
         if packet.epoch > self.core.maps.epoch()
             || matches!(self.core.phase, Phase::Starting | Phase::Booting)
         {
-            return self.hold(now, from, packet, out);
+            return self.hold(now, from, std::mem::replace(packet, Packet::placeholder()), out);
         }
-        let asked = Asked::of(&from, &packet);
+        let asked = Asked::of(&from, packet);
         if self.core.history.is_halted {
             let text = "the cluster is halted, because it may lack acknowledged writes: see \
                         MON_ROLLED_BACK in `nacre health detail`";
@@ -122,13 +122,13 @@ impl<S: ObjectStore> Osd<S> {
         &mut self,
         now: Instant,
         from: Peer,
-        packet: Packet,
+        packet: &mut Packet,
     ) -> Result<(PgId, Box<ClientOp>), (ErrorCode, String)> {
         let weight = packet.weight();
-        let Message::OsdOp(message) = packet.message else {
+        let Message::OsdOp(message) = &mut packet.message else {
             return Err((ErrorCode::Internal, "no operation".into()));
         };
-        let map = self.core.maps.current().clone();
+        let map: &OsdMap = self.core.maps.current();
         if message.ops.len() > OBJECT_OPS_MAX {
             let text = format!(
                 "{} operations in one request, at most {OBJECT_OPS_MAX}",
@@ -205,7 +205,7 @@ impl<S: ObjectStore> Osd<S> {
             ));
         }
         let auth = self.core.auth.as_ref();
-        rights::check(auth, &map, &from.entity, &message, id.pool, &object.namespace)?;
+        rights::check(auth, map, &from.entity, message, id.pool, &object.namespace)?;
         let refusal =
             map.pool(id.pool).and_then(|pool| pool.refuses_level(&from.entity, packet.level));
         let of_images = || super::first_clients::refusal(packet.level, &object, &message.ops);
@@ -213,12 +213,11 @@ impl<S: ObjectStore> Osd<S> {
             return Err((ErrorCode::NotPermitted, text));
         }
         let client = packet.request.client;
-        rights::check_fence(&map, &from.entity, client, &object)?;
+        rights::check_fence(map, &from.entity, client, &object)?;
         let primary = map.pg(id).and_then(|place| place.primary());
         let me = self.core.config.id;
-        let is_up = self.core.phase == Phase::Up;
-        if !(primary == Some(me) || is_up && is_replica_read(&map, id, me, &message))
-            || !self.pgs.contains_key(&id)
+        let (is_up, pg) = (self.core.phase == Phase::Up, self.pgs.get(&id));
+        if !(primary == Some(me) || is_up && is_replica_read(map, id, me, message)) || pg.is_none()
         {
             let text = match primary {
                 Some(primary) => {
@@ -229,30 +228,33 @@ impl<S: ObjectStore> Osd<S> {
             return Err((ErrorCode::TryAgain, text));
         }
         // A request queued there would be dropped with the copy.
-        if *self.pgs[&id].state() == crate::pg::State::Removing {
+        if pg.is_some_and(|pg| matches!(pg.state(), crate::pg::State::Removing)) {
             return Err((ErrorCode::TryAgain, format!("PG {id} is being recreated")));
         }
         let write = is_mutation(&message.ops);
         let stopwatch = Stopwatch::start(message.measured, now);
-        let op = Box::new(ClientOp {
-            from,
-            request: packet.request,
-            sent_in: packet.epoch,
-            judged: (auth.map_or(Epoch::ZERO, |auth| auth.epoch), map.epoch()),
-            weight,
-            message,
-            data: packet.data,
-            object: object.into(),
-            write,
-            received: now,
-            stage: Stage::Queued,
-            reads: ReadCache::new(),
-            wanted: Vec::new(),
-            arrived: Vec::new(),
-            wait: Needs::Turn,
-            watch: Vec::new(),
-            stopwatch,
-        });
+        let op = Box::write(
+            Box::new_uninit(),
+            ClientOp {
+                from,
+                request: packet.request,
+                sent_in: packet.epoch,
+                judged: (auth.map_or(Epoch::ZERO, |auth| auth.epoch), map.epoch()),
+                weight,
+                message: std::mem::take(message),
+                data: std::mem::take(&mut packet.data),
+                object: object.into(),
+                write,
+                received: now,
+                stage: Stage::Queued,
+                reads: ReadCache::new(),
+                wanted: Vec::new(),
+                arrived: Vec::new(),
+                wait: Needs::Turn,
+                watch: Vec::new(),
+                stopwatch,
+            },
+        );
         Ok((id, op))
     }
 }

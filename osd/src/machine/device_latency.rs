@@ -13,7 +13,7 @@ use crate::OsdEffect;
 use crate::token::Purpose;
 use nacre_store::{DiskRequest, OSD_META, ObjectStore};
 use nacre_types::checksum::{BLOCK, BLOCK_U64};
-use nacre_types::{Instant, Outbox};
+use nacre_types::{Instant, Outbox, SequenceMap};
 use nacre_wire::Transaction;
 use nacre_wire::messages::{DeviceLatency, OsdBoot};
 use std::collections::{BTreeMap, VecDeque};
@@ -77,7 +77,7 @@ impl Sampler {
 pub(crate) struct DeviceMeter {
     unit_requests: f64,
     /// The bytes of each request in flight, by token.
-    in_flight: BTreeMap<u64, usize>,
+    in_flight: SequenceMap<usize>,
     /// For reads, writes and flushes.
     samplers: [Sampler; 3],
     suspect_until: Instant,
@@ -90,7 +90,7 @@ impl DeviceMeter {
     pub fn new(device_class: &str) -> DeviceMeter {
         DeviceMeter {
             unit_requests: if device_class == "hdd" { UNIT_REQUESTS_HDD } else { UNIT_REQUESTS },
-            in_flight: BTreeMap::new(),
+            in_flight: SequenceMap::default(),
             samplers: Default::default(),
             suspect_until: Instant::ZERO,
             is_probing: false,

@@ -172,7 +172,9 @@ impl Pg {
             self.coding_deadline(),
             prior,
         ];
-        all.into_iter().flatten().min()
+        let first: Instant =
+            all.iter().fold(Instant::MAX, |first, at| at.map_or(first, |at| at.min(first)));
+        Some(first).filter(|&first| first < Instant::MAX)
     }
 
     /// The PG's own invariants.

@@ -252,9 +252,13 @@ impl<S: ObjectStore> Osd<S> {
         if let Some(peer) = self.core.shared.peer_ahead.take() {
             self.has_gone_back(now, &peer, out);
         }
-        if now < self.core.history.next_write {
-            return;
+        if now >= self.core.history.next_write {
+            self.update_record(now, out);
         }
+    }
+
+    #[inline(never)]
+    fn update_record(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
         self.follow_choice(now, out);
         let Core { history, auth, config, maps, shared, .. } = &mut self.core;
         if maps.epoch() >= maps.heard_of {

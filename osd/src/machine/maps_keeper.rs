@@ -294,6 +294,9 @@ impl MapsKeeper {
         if seen < self.contiguous_from || seen > self.epoch() {
             return None;
         }
+        if self.recent.last_key_value().is_some_and(|(&last, _)| last == seen) {
+            return Some(true);
+        }
         let mut old = self.recent.get(&seen)?;
         for (_, new) in self.recent.range(seen.next()..) {
             if old.epoch().next() != new.epoch() {

@@ -21,18 +21,18 @@ impl<S: ObjectStore> Osd<S> {
         &mut self,
         now: Instant,
         from: Peer,
-        packet: Packet,
+        packet: &mut Packet,
         out: &mut Outbox<OsdEffect>,
     ) {
         if let Err(why) = self.let_in(&from.entity, &packet.message) {
             if self.may_not_know_yet(&packet.message) {
-                let (asked, text) = (Asked::of(&from, &packet), why.into());
+                let (asked, text) = (Asked::of(&from, packet), why.into());
                 return self.refuse_op(asked, ErrorCode::TryAgain, text, out);
             }
-            return self.refuse(&from, &packet, why, out);
+            return self.refuse(&from, packet, why, out);
         }
         if let Some(why) = self.core.maps.current().refuses_level(&from.entity, packet.level) {
-            return self.refuse(&from, &packet, &why, out);
+            return self.refuse(&from, packet, &why, out);
         }
         let is_mon = matches!(from.entity, EntityName::Mon(_));
         // A monitor collects metrics over another connection than that of the subscription.
@@ -67,6 +67,17 @@ impl<S: ObjectStore> Osd<S> {
             self.push_maps(&from, packet.epoch, out);
         }
         match packet.message {
+            Message::OsdOp(_) => self.on_osd_op(now, from, packet, out),
+            Message::RepOpReply(_) | Message::Lease(_) | Message::LeaseAck(_) => {
+                self.on_pgs_message(now, from, packet, out);
+            }
+            _ => self.on_other(now, from, std::mem::replace(packet, Packet::placeholder()), out),
+        }
+    }
+
+    /// A packet that has been let in, and is moved on.
+    fn on_other(&mut self, now: Instant, from: Peer, packet: Packet, out: &mut Outbox<OsdEffect>) {
+        match packet.message {
             Message::Maps(maps) => self.on_maps(now, &from, (maps, attached(&packet.data)), out),
             Message::MapRequest(request) => {
                 let packet =
@@ -98,7 +109,6 @@ impl<S: ObjectStore> Osd<S> {
                     self.core.send_mon(out, report);
                 }
             }
-            Message::OsdOp(_) => self.on_osd_op(now, from, packet, out),
             Message::PgAdmin(_) => self.on_admin(now, from, packet, out),
             Message::Refused(refused) => {
                 let text = format!(
@@ -109,9 +119,6 @@ impl<S: ObjectStore> Osd<S> {
             }
             Message::CommandReply(reply) => self.on_command_reply(now, reply, out),
             Message::OsdOpReply(_) | Message::WatchEvent(_) => {}
-            Message::RepOpReply(_) | Message::Lease(_) | Message::LeaseAck(_) => {
-                self.on_pgs_message(now, from, packet, out);
-            }
             _ => {
                 let EntityName::Osd(osd) = from.entity else { return };
                 self.on_pg_message(now, osd, from, packet, out);
@@ -194,8 +201,8 @@ impl<S: ObjectStore> Osd<S> {
     }
 
     pub(crate) fn release_held(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
-        for (from, packet) in self.core.held.take(self.core.maps.epoch()) {
-            self.receive(now, from, packet, out);
+        for (from, mut packet) in self.core.held.take(self.core.maps.epoch()) {
+            self.receive(now, from, &mut packet, out);
         }
     }
 
@@ -259,14 +266,14 @@ impl<S: ObjectStore> Osd<S> {
         &mut self,
         now: Instant,
         from: Peer,
-        packet: Packet,
+        packet: &Packet,
         out: &mut Outbox<OsdEffect>,
     ) {
         let EntityName::Osd(osd) = from.entity else { return };
         if packet.epoch > self.core.maps.epoch()
             || matches!(self.core.phase, Phase::Starting | Phase::Booting)
         {
-            return self.hold(now, from, packet, out);
+            return self.hold(now, from, packet.clone(), out);
         }
         let mut on_pg = |pg: u64, interval: u64, act: &dyn Fn(&mut Pg, &mut PgContext<'_>)| {
             let (id, interval) = (PgId::from_u64(pg), Epoch(interval));

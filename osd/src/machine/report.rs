@@ -92,6 +92,7 @@ impl<S: ObjectStore> Osd<S> {
         core.shared.throttle.next_turn().map_or(at, |turn| at.min(turn))
     }
 
+    #[inline(never)]
     pub(crate) fn tick(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
         if let Phase::Stopping(end) = self.core.phase
             && now >= end
@@ -186,8 +187,7 @@ impl<S: ObjectStore> Osd<S> {
             while let Some(((_, pg), promise)) = acks.next_if(|((to, _), _)| *to == primary) {
                 reply.acks.push(ack(pg, promise));
             }
-            let packet = self.core.packet(reply);
-            self.core.ctx(now, out).send_osd(primary, packet);
+            self.core.ctx(now, out).send_parts(primary, None, reply, Data::default());
         }
     }
 
@@ -244,8 +244,8 @@ impl<S: ObjectStore> Osd<S> {
         let core = &mut self.core;
         let (osd, instance) = (core.config.id.0, core.config.instance);
         let due = now >= core.timers.resend_to_mon;
-        let recorded = core.maps.current().osd(core.config.id).map(|own| own.up_thru());
-        if core.requests.up_thru <= recorded {
+        let recorded = || core.maps.current().osd(core.config.id).map(|own| own.up_thru());
+        if core.requests.up_thru.is_some() && core.requests.up_thru <= recorded() {
             core.requests.up_thru = None;
         }
         let new_up_thru = core.requests.up_thru != core.requests.up_thru_sent;
@@ -288,6 +288,7 @@ impl<S: ObjectStore> Osd<S> {
         }
     }
 
+    #[inline(never)]
     fn send_stats(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
         self.core.requests.report.clear();
         self.core.timers.last_stats = now;

@@ -279,7 +279,11 @@ impl Registry {
     }
 
     /// When the next watch or notification runs out, and `tick` is due.
+    #[inline]
     pub fn next_deadline(&self) -> Option<Instant> {
+        if self.objects.is_empty() && self.notifies.is_empty() {
+            return None;
+        }
         let watchers = self.objects.values().flat_map(BTreeMap::values).map(|w| w.expires);
         watchers.chain(self.notifies.values().map(|n| n.deadline)).min()
     }

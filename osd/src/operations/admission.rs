@@ -38,6 +38,7 @@ impl Pg {
         let request = op.for_qos(ctx.store)?;
         let wait = qos.admit(ctx.now, (self.id, id), &request);
         if wait.is_none()
+            && !qos.limits.is_empty()
             && let Some(limit) = qos.limits.cause(&request, op.received)
         {
             // The wait was asked for, so it must not count as slowness or hold back recovery.

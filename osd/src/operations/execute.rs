@@ -15,7 +15,7 @@ use nacre_store::StoreError;
 use nacre_types::{EVersion, EntityKind, ObjectId, RequestId};
 use nacre_wire::messages::LogLevel;
 use nacre_wire::op::{NotifyReply, OpResult, OsdOpReply, UNANSWERED_MAX, Version};
-use nacre_wire::{Data, ErrorCode, Transaction};
+use nacre_wire::{Address, Data, ErrorCode, Packet, Transaction};
 use prost::Message as _;
 
 impl Pg {
@@ -151,11 +151,13 @@ impl Pg {
         wanted: Vec<ops::ReadWanted>,
         plain: Option<EVersion>,
     ) {
-        let maps = wanted.iter().map(|read| crate::objects::stripes::load(ctx.store, &read.object));
-        let maps: smallvec::SmallVec<[_; 1]> = match maps.collect() {
-            Ok(maps) => maps,
-            Err(error) => return self.store_failed(ctx, id, error),
-        };
+        let mut maps: smallvec::SmallVec<[_; 1]> = smallvec::SmallVec::new();
+        for read in &wanted {
+            match crate::objects::stripes::load(ctx.store, &read.object) {
+                Ok(map) => maps.push(map),
+                Err(error) => return self.store_failed(ctx, id, error),
+            }
+        }
         let Some(op) = self.pipeline.get_mut(id) else { return };
         assert!(!wanted.is_empty(), "an operation that needs data says which");
         op.stage = Stage::Reading { outstanding: wanted.len(), failed: None, plain };
@@ -546,8 +548,8 @@ impl Pg {
                 ctx.shared.perf.client_op(ctx.now, &done);
             }
         }
-        let packet = ctx.packet(reply).on(self.id).request(op.request).with(data);
-        ctx.reply(op.from.session, packet);
+        let packet = Packet::from_parts(ctx.epoch(), Some(self.id), op.request, reply, data);
+        ctx.out.push(crate::OsdEffect::Send { to: Address::Session(op.from.session), packet });
     }
 }
 

@@ -42,7 +42,8 @@ impl Pg {
     }
 
     pub(crate) fn watchers_deadline(&self, now: Instant) -> Option<Instant> {
-        self.watch.saves.unsaved.values().map(|unsaved| unsaved.retry_at.max(now)).min()
+        let all = Some(&self.watch.saves.unsaved).filter(|all| !all.is_empty())?;
+        all.values().map(|unsaved| unsaved.retry_at.max(now)).min()
     }
 
     pub(crate) fn watchers_tick(&mut self, ctx: &mut PgContext<'_>) {

@@ -132,6 +132,22 @@ impl PgContext<'_> {
         }
     }
 
+    /// Like [`PgContext::send_osd`], for the data path: it builds the packet in its place.
+    #[inline(always)]
+    pub(crate) fn send_parts(
+        &mut self,
+        to: OsdId,
+        pg: Option<PgId>,
+        message: impl Into<Message>,
+        data: nacre_wire::Data,
+    ) {
+        if let Some(address) = self.map.address(to) {
+            let (to, epoch) = (Address::Osd { id: to, address: address.into() }, self.epoch());
+            let packet = Packet::from_parts(epoch, pg, Default::default(), message, data);
+            self.out.push(OsdEffect::Send { to, packet });
+        }
+    }
+
     /// Sends a message about a PG's shards, also to this OSD itself.
     pub(crate) fn send_shard_message(
         &mut self,

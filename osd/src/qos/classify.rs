@@ -57,14 +57,16 @@ impl Request<'_> {
     /// The image, subvolume or bucket, or else nothing. Buckets share their blobs, so the gateway
     /// names the bucket, by ending the request with a comparison of an xattr that does not exist.
     pub(super) fn group(&self) -> &str {
+        if let Some(series) = self.object.series() {
+            return series;
+        }
         let label = match self.kinds().next_back() {
             Some(ObjectOpKind::CompareXattr(compared)) => str::from_utf8(&compared.key).ok(),
             _ => None,
         };
         let mut names = [self.object.name.as_str()].into_iter().chain(label);
-        let bucket =
-            || names.find(|name| name.starts_with(BUCKET_PREFIX))?.get(..BUCKET_GROUP_BYTES);
-        self.object.series().or_else(bucket).unwrap_or_default()
+        let bucket: Option<&str> = names.find(|name| name.starts_with(BUCKET_PREFIX));
+        bucket.and_then(|name| name.get(..BUCKET_GROUP_BYTES)).unwrap_or_default()
     }
 
     /// The namespaces and groups whose limits apply, widest first. Inheriting from another group's
@@ -88,7 +90,7 @@ impl Request<'_> {
     /// no tenant: it would pass for a quiet neighbour of the data that it belongs to.
     pub(super) fn tenant(&self) -> Option<u64> {
         let (group, namespace) = (self.group(), &self.object.namespace);
-        let has_data = self.nominal_bytes() > 0;
+        let has_data = self.payload_bytes > 0 || self.nominal_bytes() > 0;
         let scope = scope_id(self.object.pool.0, namespace, group);
         match group {
             "" => has_data.then(|| scope ^ self.entity.tag()),

@@ -343,6 +343,12 @@ impl Limits {
         None
     }
 
+    /// Whether [`Limits::next_paid`] or [`Limits::next_booking`] may find something.
+    #[inline]
+    pub(super) fn has_work(&self) -> bool {
+        !(self.timers.is_empty() && self.stirred.is_empty() && self.unbooked.is_empty())
+    }
+
     pub(super) fn next_deadline(&self) -> Instant {
         self.timers.first().map_or(Instant::MAX, |(due, _)| *due)
     }

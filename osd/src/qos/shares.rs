@@ -9,7 +9,7 @@ use super::fair_queue::{FairQueue, Position};
 use super::pacing::Pacing;
 use crate::Tunables;
 use nacre_maps::ConfigMap;
-use nacre_types::{EntityName, Instant, mutant};
+use nacre_types::{EntityName, Instant, SequenceMap, mutant};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ pub(crate) struct Shares {
     pacing: Pacing,
     queue: FairQueue,
     /// When each has started, and its places. Those of quiet tenants take none.
-    running: BTreeMap<Slot, (Instant, u64)>,
+    running: SequenceMap<(Instant, u64)>,
     places: u64,
     started: u64,
 }
@@ -166,15 +166,21 @@ impl Shares {
         self.started
     }
 
+    #[inline]
+    pub(super) fn has_queue(&self) -> bool {
+        !self.queue.is_empty()
+    }
+
     /// Takes the next request out of the queue, if there is room for it.
     pub(super) fn next(&mut self, now: Instant) -> Option<Key> {
         if self.queue.is_empty() {
             return None;
         }
-        while let Some(oldest) =
-            self.running.first_entry().filter(|it| now >= it.get().0 + STUCK_AFTER)
+        while let Some((&slot, &(since, places))) = self.running.first_key_value()
+            && now >= since + STUCK_AFTER
         {
-            self.places -= oldest.remove().1;
+            self.running.remove(&slot);
+            self.places -= places;
         }
         self.has_room(now).then(|| self.queue.pop())?
     }

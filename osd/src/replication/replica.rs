@@ -21,13 +21,16 @@ impl Pg {
         let refuse = |ctx: &mut PgContext<'_>, id, reason: String| {
             ctx.log(LogLevel::Error, format!("PG {id}: a write from {from} is refused: {reason}"));
         };
-        let entries: Result<Vec<Entry>, _> =
-            message.entries.iter().map(Entry::decode_bytes).collect();
-        let entries = match entries {
-            Ok(entries) if !entries.is_empty() => entries,
-            Ok(_) => return refuse(ctx, self.id, "it has no log entry".into()),
-            Err(error) => return refuse(ctx, self.id, error.to_string()),
-        };
+        let mut entries: Vec<Entry> = Vec::with_capacity(1);
+        for encoded in &message.entries {
+            match Entry::decode_bytes(encoded) {
+                Ok(entry) => entries.push(entry),
+                Err(error) => return refuse(ctx, self.id, error.to_string()),
+            }
+        }
+        if entries.is_empty() {
+            return refuse(ctx, self.id, "it has no log entry".into());
+        }
         let head = self.log.head();
         let (first, last) = (entries[0].version, entries[entries.len() - 1].version);
         if self.is_behind(ctx, from, decode_version(message.committed_to)) {

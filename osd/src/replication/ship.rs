@@ -6,13 +6,15 @@ use crate::pg::state::writes::InFlight;
 use crate::pg::{Pg, PgContext, State};
 use crate::token::PgPurpose;
 use bytes::Bytes;
-use nacre_store::StoreError;
 use nacre_types::{EVersion, Instant, ObjectId, OsdId, mutant};
 use nacre_wire::messages::{LogEntry, LogLevel, RepOp};
 use nacre_wire::stages::ReplicaTimes;
 use nacre_wire::{Data, Transaction};
 use prost::Message as _;
 use std::collections::BTreeSet;
+
+/// The size of each object of a transaction, or `None` where it does not exist.
+type Sizes = smallvec::SmallVec<[Option<u64>; 2]>;
 
 /// What a change does to the omap of its object.
 fn omap_keys(entries: &[Entry]) -> Option<Vec<Bytes>> {
@@ -55,8 +57,8 @@ impl Pg {
             self.trim_limit(tunables.log_entries_held),
         );
         let replicas = self.replicas();
-        let to_come: BTreeSet<OsdId> =
-            replicas.iter().copied().filter(|&osd| !self.backfill_ships(osd, &object)).collect();
+        let mut to_come: BTreeSet<OsdId> = BTreeSet::new();
+        to_come.extend(replicas.iter().filter(|&&osd| !self.backfill_ships(osd, &object)));
         if decoded.iter().any(Entry::is_delete) {
             self.backfill_removed(&to_come);
         }
@@ -66,7 +68,8 @@ impl Pg {
             self.recovery_on_removal(ctx, &entry.object, &lacking);
         }
         self.note_lacking(&lacking, &decoded);
-        let entries_only = to_come.union(&lacking).copied().collect();
+        let mut entries_only: BTreeSet<OsdId> = to_come;
+        entries_only.append(&mut lacking);
         let encoded: Vec<Bytes> =
             entries.iter().map(|entry| entry.encode_to_vec().into()).collect();
         let in_flight = InFlight {
@@ -121,8 +124,7 @@ impl Pg {
             measured: self.measured.leads(write.version),
         };
         let data = if bare { Data::default() } else { write.payload.clone() };
-        let packet = ctx.packet(message).on(self.id).with(data);
-        self.send_packet(ctx, osd, packet);
+        ctx.send_parts(osd, Some(self.id), message, data);
     }
 
     /// Any member: submits a change together with its log entries (`encoded` are the same), info
@@ -136,8 +138,7 @@ impl Pg {
         trim_to: Option<EVersion>,
         what: PgPurpose,
     ) {
-        let touched: Vec<ObjectId> = transaction.objects().to_vec();
-        let before = self.measure(ctx, &touched);
+        let before = self.measure(ctx, transaction.objects());
         self.note_reverts(&mut transaction, &entries);
         for (entry, encoded) in entries.into_iter().zip(encoded) {
             persist::append_encoded(&mut transaction, entry.version, encoded);
@@ -150,9 +151,9 @@ impl Pg {
         self.info.follow(&self.log, &self.missing);
         // The counts go into the same transaction, so what it does to them must be known before it
         // is submitted.
-        let after = predicted(&transaction, &touched, &before);
+        let after = predicted(&transaction, &before);
         let counted = (self.info.objects, self.info.bytes);
-        for ((object, was), is) in touched.iter().zip(before).zip(after) {
+        for ((object, was), is) in transaction.objects().iter().zip(before).zip(after) {
             self.count(object, was, is);
         }
         if (self.info.objects, self.info.bytes) != counted {
@@ -161,15 +162,18 @@ impl Pg {
         ctx.submit(self.id, self.interval(), what, transaction);
     }
 
-    fn measure(&self, ctx: &mut PgContext<'_>, objects: &[ObjectId]) -> Vec<Option<u64>> {
-        let size = |object: &ObjectId| -> Result<Option<u64>, StoreError> {
-            Ok(ctx.store.stat(object)?.map(|stat| stat.size))
-        };
-        let sizes: Result<Vec<_>, _> = objects.iter().map(size).collect();
-        sizes.unwrap_or_else(|error| {
-            ctx.requests.fatal.get_or_insert(error.to_string());
-            vec![None; objects.len()]
-        })
+    fn measure(&self, ctx: &mut PgContext<'_>, objects: &[ObjectId]) -> Sizes {
+        let mut sizes: Sizes = Sizes::new();
+        for object in objects {
+            match ctx.store.stat(object) {
+                Ok(stat) => sizes.push(stat.map(|stat| stat.size)),
+                Err(error) => {
+                    ctx.requests.fatal.get_or_insert(error.to_string());
+                    return Sizes::from_elem(None, objects.len());
+                }
+            }
+        }
+        sizes
     }
 
     /// Primary: everything up to `version` is durable here.
@@ -260,11 +264,11 @@ impl Pg {
 }
 
 /// Sizes after a transaction, given those before; `None` where the object does not exist.
-fn predicted(t: &Transaction, objects: &[ObjectId], before: &[Option<u64>]) -> Vec<Option<u64>> {
+fn predicted(t: &Transaction, before: &[Option<u64>]) -> Sizes {
     use nacre_wire::transaction::Op;
-    let mut sizes = before.to_vec();
+    let mut sizes = Sizes::from_slice(before);
     let grow = |size: &mut Option<u64>, end: u64| *size = Some(size.unwrap_or(0).max(end));
-    assert_eq!(objects.len(), t.objects().len(), "a transaction names each object once");
+    assert_eq!(before.len(), t.objects().len(), "a transaction names each object once");
     for op in t.ops() {
         match op {
             Op::Create(on) => grow(&mut sizes[on.object as usize], 0),

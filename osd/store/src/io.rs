@@ -2,7 +2,8 @@
 
 use crate::DiskRequest;
 use bytes::Bytes;
-use std::collections::{BTreeMap, VecDeque};
+use nacre_types::SequenceMap;
+use std::collections::VecDeque;
 
 /// What a request was for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,7 +38,7 @@ pub(crate) enum Purpose {
 #[derive(Debug, Default)]
 pub(crate) struct Io {
     requests: VecDeque<DiskRequest>,
-    purposes: BTreeMap<u64, Purpose>,
+    purposes: SequenceMap<Purpose>,
     next_token: u64,
 }
 

@@ -11,9 +11,8 @@ use crate::write::locate;
 use crate::{DiskError, Kv, StoreError, StoreEvent};
 use bytes::{Bytes, BytesMut};
 use nacre_types::checksum::{BLOCK, BLOCK_U64, CRC_ZERO_BLOCK, crc32};
-use nacre_types::{ObjectId, RangeSet, mutant};
+use nacre_types::{ObjectId, RangeSet, SequenceMap, mutant};
 use nacre_wire::Data;
-use std::collections::BTreeMap;
 
 static ZEROES: [u8; BLOCK] = [0; BLOCK];
 
@@ -53,7 +52,7 @@ struct Read {
 /// Reads under way.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
-    reads: BTreeMap<u64, Read>,
+    reads: SequenceMap<Read>,
     next: u64,
     /// The last read before the write-back round under way.
     marked: u64,
@@ -72,7 +71,7 @@ impl<K: Kv> Store<K> {
     pub(crate) fn busy_blocks(&self, marked: bool) -> RangeSet {
         let mut busy = RangeSet::new();
         let last = if marked { self.reads.marked } else { u64::MAX };
-        for read in self.reads.reads.range(..=last).map(|(_, read)| read) {
+        for (_, read) in self.reads.reads.iter().take_while(|(number, _)| **number <= last) {
             for run in &read.runs {
                 busy.insert(run.first, run.first + run.count);
             }

@@ -18,7 +18,7 @@ use nacre_erasure::{Stripe, StripeMap};
 use nacre_store::{ObjectStore, StoreError};
 use nacre_types::{EVersion, ObjectId, mutant};
 use nacre_wire::messages::{LogEntry, LogKind};
-use nacre_wire::op::{Extent, OBJECT_OPS_MAX, ObjectOpKind, OpResult, SNAPS_MAX};
+use nacre_wire::op::{Extent, OBJECT_OPS_MAX, ObjectOp, ObjectOpKind, OpResult, SNAPS_MAX};
 use nacre_wire::transaction::Pair;
 use nacre_wire::{Data, ErrorCode, ObjectName, OpError, Transaction};
 use std::collections::BTreeSet;
@@ -127,6 +127,41 @@ pub(crate) fn execute_uploaded(
     reads: &ReadCache,
     uploaded: &[Stripe],
 ) -> Result<(Execution, Option<EVersion>), StoreError> {
+    if reads.is_empty()
+        && let Some((wanted, version)) = plain_read(store, request)?
+    {
+        return Ok((Execution::NeedData(vec![wanted]), Some(version)));
+    }
+    Ok((run_all(store, request, reads, uploaded)?, None))
+}
+
+/// The range and the version, if the request only reads stored data of a head, and cannot fail. That
+/// cannot change before the data has arrived, because writes wait for earlier reads.
+fn plain_read(
+    store: &dyn ObjectStore,
+    request: &Request<'_>,
+) -> Result<Option<(ReadWanted, EVersion)>, StoreError> {
+    let &Request { object, ops, data, snap_context: context, .. } = request;
+    let [ObjectOp { kind: Some(ObjectOpKind::Read(read)) }] = ops else { return Ok(None) };
+    let has_history: bool =
+        !(object.snap.is_head() && context.snaps.is_empty() && context.rollbacks.is_empty());
+    if has_history || !data.cutter().is_done() {
+        return Ok(None);
+    }
+    let info = super::load_versioned(store, object)?.filter(|(info, _)| !info.whiteout);
+    let (Some((_, version)), Some(stat)) = (info, store.stat(object)?) else { return Ok(None) };
+    let (offset, length) = (read.offset, read.length.min(stat.size.saturating_sub(read.offset)));
+    let wanted = || (ReadWanted { object: object.clone(), offset, length }, version);
+    Ok((1..=super::READ_BYTES_MAX).contains(&length).then(wanted))
+}
+
+#[inline(never)]
+fn run_all(
+    store: &dyn ObjectStore,
+    request: &Request<'_>,
+    reads: &ReadCache,
+    uploaded: &[Stripe],
+) -> Result<Execution, StoreError> {
     let (object, rollbacks) = (request.object, request.snap_context.rollbacks);
     let view = if !object.snap.is_head() {
         match super::resolve(store, object, rollbacks)? {
@@ -180,24 +215,10 @@ pub(crate) fn execute_uploaded(
         wanted: Vec::new(),
         watch: Vec::new(),
     };
-    let execution: Execution = executor.run()?;
-    let plain: Option<EVersion> = executor.plain_version(&execution);
-    Ok((execution, plain))
+    executor.run()
 }
 
 impl Executor<'_> {
-    /// The version of a head, if the request only reads one range of its stored data. That cannot
-    /// change before the data has arrived, because writes wait for earlier reads.
-    fn plain_version(&self, execution: &Execution) -> Option<EVersion> {
-        let (Execution::NeedData(wanted), [op]) = (execution, self.request.ops) else {
-            return None;
-        };
-        let ([wanted], Some(ObjectOpKind::Read(_))) = (&wanted[..], &op.kind) else { return None };
-        let is_head: bool = self.request.object.snap.is_head() && !self.view.unsettled;
-        (is_head && self.view.is_plain(wanted.offset, wanted.length))
-            .then_some(self.view.user_version)
-    }
-
     fn run(&mut self) -> Result<Execution, StoreError> {
         let request = self.request;
         let mut results = Vec::with_capacity(request.ops.len());
@@ -453,6 +474,7 @@ impl Executor<'_> {
         let answer_bytes: usize = results.iter().map(|r| r.answer.len()).sum();
         let keep = answer_bytes > 0 && answer_bytes <= LOG_ANSWER_BYTES_MAX;
         let kind = if stays { LogKind::Modify } else { LogKind::Delete };
+        self.entries.reserve_exact(1);
         self.entries.push(LogEntry {
             kind: kind as i32,
             object: Some(ObjectName::from(head)),

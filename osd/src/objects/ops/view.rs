@@ -58,7 +58,9 @@ pub(crate) fn load_versioned(
     match store.attr(object, INFO_ATTR.as_bytes())? {
         Some(value) => match ObjectInfo::from_attr(&value) {
             Some(info) => {
-                let version = UserVersion::from_attr(&value).unwrap_or(info.version());
+                let has_more: bool = value.len() > prost::Message::encoded_len(&info);
+                let version = has_more.then(|| UserVersion::from_attr(&value)).flatten();
+                let version: EVersion = version.unwrap_or(info.version());
                 Ok(Some((info, version)))
             }
             None => {

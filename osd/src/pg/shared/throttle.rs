@@ -135,12 +135,14 @@ impl Throttle {
     }
 
     /// When [`Throttle::turns`] has something to say.
+    #[inline]
     pub fn next_turn(&self) -> Option<Instant> {
         let at = if self.starved.is_empty() { self.rebalance_at } else { self.pause_until };
         (self.objects < self.limit && self.has_waiters()).then_some(at)
     }
 
-    fn has_waiters(&self) -> bool {
+    #[inline]
+    pub(crate) fn has_waiters(&self) -> bool {
         !self.starved.is_empty() || !self.rebalancing.is_empty()
     }
 

@@ -18,6 +18,8 @@ pub struct Lease {
     next_renewal: Instant,
     /// Primary of a new interval: what members promised in earlier ones, and to whom.
     prior: BTreeMap<OsdId, Vec<Promise>>,
+    /// No promise in `prior` ends later.
+    prior_until: Instant,
     /// Member: until when, and to whom, this OSD has promised.
     granted: Vec<Promise>,
 }
@@ -128,12 +130,16 @@ impl Lease {
 
     /// Primary: what an OSD says it promised in earlier intervals. By that it has joined this one.
     pub fn note_prior(&mut self, from: OsdId, promises: Vec<Promise>) {
+        self.prior_until = promises.iter().map(|it| it.end).fold(self.prior_until, Instant::max);
         self.prior.insert(from, promises);
     }
 
     /// Until when a new primary must not serve; `joined` says who is known to have given up what it
     /// held.
     pub fn prior_end(&self, now: Instant, joined: impl Fn(OsdId) -> bool) -> Option<Instant> {
+        if now >= self.prior_until && self.granted.iter().all(|promise| promise.end <= now) {
+            return None;
+        }
         self.prior_running(now, joined).map(|promise| promise.end).max()
     }
 

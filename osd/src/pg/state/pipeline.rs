@@ -6,7 +6,9 @@
 use crate::objects::ops::{ReadCache, ReadWanted, WatchAction};
 use crate::stages::{Part, Stopwatch, Subject};
 use nacre_store::StoreError;
-use nacre_types::{ClientId, EVersion, Epoch, Instant, Needs, ObjectId, RequestId, mutant};
+use nacre_types::{
+    ClientId, EVersion, Epoch, Instant, Needs, ObjectId, RequestId, SequenceMap, mutant,
+};
 use nacre_wire::op::{OsdOp, OsdOpReply};
 use nacre_wire::{Data, Peer};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -108,7 +110,7 @@ impl ClientOp {
 #[derive(Debug, Default)]
 pub struct Pipeline {
     next: u64,
-    ops: BTreeMap<u64, Box<ClientOp>>,
+    ops: SequenceMap<Box<ClientOp>>,
     /// By head.
     objects: BTreeMap<Arc<ObjectId>, ObjectQueue>,
     requests: BTreeMap<RequestId, u64>,
@@ -211,7 +213,7 @@ impl Pipeline {
     }
 
     /// Takes out all operations and drops the queues. What clients have as answered stays known.
-    pub fn take_all(&mut self) -> BTreeMap<u64, Box<ClientOp>> {
+    pub fn take_all(&mut self) -> SequenceMap<Box<ClientOp>> {
         self.objects.clear();
         self.requests.clear();
         self.awaited.clear();
@@ -223,7 +225,7 @@ impl Pipeline {
         self.objects.clear();
         self.awaited.clear();
         self.counters = Counters::default();
-        for (&id, op) in &mut self.ops {
+        for (&id, op) in self.ops.iter_mut() {
             op.stage = Stage::Queued;
             op.reads = ReadCache::new();
             (op.wanted, op.arrived, op.watch) = Default::default();

@@ -100,8 +100,12 @@ impl Shard {
                 at += 1;
                 continue;
             }
-            let follows = |pair: &[u64; 2]| pair[1] == pair[0].wrapping_add(1);
-            let rest = self.blocks[at..].array_windows().position(|pair| !follows(pair));
+            let step = |pair: &[u64; 2]| pair[1].wrapping_sub(pair[0]) ^ 1;
+            // Most shards are one run. Without an early exit, the compiler vectorizes that check.
+            let is_one_run: bool =
+                at == 0 && self.blocks.array_windows().fold(0, |all, pair| all | step(pair)) == 0;
+            let find_end = || self.blocks[at..].array_windows().position(|pair| step(pair) != 0);
+            let rest: Option<usize> = if is_one_run { None } else { find_end() };
             let end: usize = rest.map_or(SHARD_BLOCKS, |last| at + last + 1);
             out.extend_from_slice(&[at as u8, (end - at) as u8]);
             put_varint(&mut out, first);
