@@ -78,18 +78,21 @@ impl Cluster {
     /// Gives the machine one event, and wakes the futures whose answers have come. Calls and
     /// watches that were dropped since the last step are forgotten first.
     pub fn step(&self, now: Instant, event: ClientEvent) {
-        let wakers = {
-            let mut objecter = self.shared.objecter.borrow_mut();
-            for call in self.shared.dropped_calls.take() {
-                objecter.cancel(call);
-            }
-            for linger in self.shared.dropped_lingers.take() {
-                objecter.cancel_linger(linger);
-            }
-            objecter.step(now, event, &mut self.shared.effects.borrow_mut());
-            objecter.take_wakers()
-        };
-        wakers.into_iter().for_each(Waker::wake);
+        let Shared { objecter, effects, dropped_calls, dropped_lingers, .. } = &*self.shared;
+        if !dropped_calls.borrow().is_empty() || !dropped_lingers.borrow().is_empty() {
+            let mut objecter = objecter.borrow_mut();
+            dropped_calls.take().into_iter().for_each(|call| objecter.cancel(call));
+            dropped_lingers.take().into_iter().for_each(|linger| objecter.cancel_linger(linger));
+        }
+        objecter.borrow_mut().step(now, event, &mut effects.borrow_mut());
+        std::iter::from_fn(|| objecter.borrow_mut().next_waker()).for_each(Waker::wake);
+    }
+
+    /// Like [`Cluster::take_effects`], in exchange for an empty outbox whose memory is used again.
+    #[doc(hidden)]
+    pub fn swap_effects(&self, empty: &mut Outbox<ClientEffect>) {
+        self.shared.send_round.update(|round| round + 1);
+        std::mem::swap(&mut *self.shared.effects.borrow_mut(), empty);
     }
 
     /// What to do now, in order.

@@ -16,6 +16,7 @@ mod order;
 mod pool_names;
 mod replies;
 mod route;
+mod send;
 mod server_commands;
 mod servers;
 mod sweep;
@@ -35,13 +36,13 @@ use measure::Measure;
 use nacre_maps::{AuthMap, FsMap, MonMap, OsdMap};
 use nacre_types::buggify;
 use nacre_types::{
-    Epoch, Instant, Machine, Needs, ObjectId, OsdId, Outbox, PgId, PoolId, RequestId, Rng, mutant,
+    Epoch, Instant, Machine, Needs, ObjectId, OsdId, Outbox, PgId, PoolId, RequestId, Rng,
+    SequenceMap, mutant,
 };
-use nacre_wire::op::OsdOp;
-use nacre_wire::{Address, ErrorCode, OpError, Packet, SessionId};
+use nacre_wire::{Address, Data, ErrorCode, OpError, SessionId};
 use route::{Routed, route};
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::task::Waker;
 use std::time::Duration;
@@ -82,7 +83,7 @@ pub struct Objecter {
     now: Instant,
     wall_offset_ms: u64,
     following: Following,
-    calls: BTreeMap<u64, Box<Call>>,
+    calls: SequenceMap<Box<Call>>,
     next_seq: u64,
     /// Submitted since the last step.
     fresh: VecDeque<u64>,
@@ -94,8 +95,9 @@ pub struct Objecter {
     /// Calls on each object that has any, in the order they were submitted: by the object's hash,
     /// so that two objects may share an entry.
     by_object: BTreeMap<(PoolId, u32), Vec<u64>>,
-    /// Calls to each PG that has any, by the present map.
-    by_pg: BTreeMap<PgId, BTreeSet<u64>>,
+    by_pg: unanswered::ByPg,
+    /// This is false only if no call waits for an earlier one on its object.
+    has_blocked: bool,
     pub(crate) sessions: BTreeMap<SessionId, OsdId>,
     /// See [`crate::Cluster::limit_command_sessions`].
     pub(crate) command_sessions_max: usize,
@@ -116,7 +118,7 @@ pub struct Objecter {
     next_sweep: Instant,
     /// Calls that were forgotten between steps: others may have waited for their end.
     cancelled: Vec<Ask>,
-    to_wake: Vec<Waker>,
+    to_wake: VecDeque<Waker>,
     measure: Measure,
     pub(crate) nearest: Nearest,
 }
@@ -131,7 +133,7 @@ impl Objecter {
             now: Instant::ZERO,
             wall_offset_ms: 0,
             following: Following::default(),
-            calls: BTreeMap::new(),
+            calls: SequenceMap::default(),
             next_seq: 1,
             fresh: VecDeque::new(),
             queue: VecDeque::new(),
@@ -139,7 +141,8 @@ impl Objecter {
             limited: limited::Limited::default(),
             inflight_bytes: 0,
             by_object: BTreeMap::new(),
-            by_pg: BTreeMap::new(),
+            by_pg: unanswered::ByPg::default(),
+            has_blocked: false,
             sessions: BTreeMap::new(),
             command_sessions_max: usize::MAX,
             mon_session: None,
@@ -153,7 +156,7 @@ impl Objecter {
             next_retry: None,
             next_sweep: Instant::ZERO,
             cancelled: Vec::new(),
-            to_wake: Vec::new(),
+            to_wake: VecDeque::new(),
             measure,
             nearest: Nearest::default(),
         }
@@ -201,8 +204,8 @@ impl Objecter {
         self.next_linger - 1
     }
 
-    pub(crate) fn take_wakers(&mut self) -> Vec<Waker> {
-        std::mem::take(&mut self.to_wake)
+    pub(crate) fn next_waker(&mut self) -> Option<Waker> {
+        self.to_wake.pop_front()
     }
 
     /// Object operations on the wire, and their bytes.
@@ -220,7 +223,7 @@ impl Objecter {
             self.by_object.entry(place(object)).or_default().push(seq);
         }
         if let Some(pg) = self.pg_of(&call.ask) {
-            self.by_pg.entry(pg).or_default().insert(seq);
+            self.by_pg.insert(pg, seq);
         }
         self.calls.insert(seq, Box::new(call));
         self.fresh.push_back(seq);
@@ -295,7 +298,14 @@ impl Objecter {
         }
     }
 
+    #[inline]
     fn admit(&mut self, now: Instant, out: &mut Outbox<ClientEffect>) {
+        if !self.queue.is_empty() {
+            self.admit_queued(now, out);
+        }
+    }
+
+    fn admit_queued(&mut self, now: Instant, out: &mut Outbox<ClientEffect>) {
         while let Some(&seq) = self.queue.front() {
             let Some(call) = self.calls.get_mut(&seq) else {
                 self.queue.pop_front();
@@ -336,20 +346,21 @@ impl Objecter {
                 return;
             }
             Ask::Monitors(command) => {
-                let packet = Packet::new(self.following.epoch(), command.clone());
-                self.send(now, seq, Address::AnyMon, packet, None, out);
+                let body = (command.clone(), Data::default());
+                self.send(now, seq, Address::AnyMon, body, None, out);
                 return;
             }
             Ask::OsdAt { osd, address, admin } => {
-                let packet = Packet::new(self.following.epoch(), admin.clone());
+                let body = (admin.clone(), Data::default());
                 let to = Address::Osd { id: *osd, address: address.clone() };
-                self.send(now, seq, to, packet, None, out);
+                self.send(now, seq, to, body, None, out);
                 return;
             }
             _ => {}
         }
         if self.is_blocked(seq, call) {
             self.calls.get_mut(&seq).expect("just seen").state = State::Blocked;
+            self.has_blocked = true;
             return;
         }
         let state = match self.check_lease(now, call.lease) {
@@ -365,63 +376,15 @@ impl Objecter {
                     Routed::Wait(reason) => State::Unroutable(reason),
                     Routed::To(mut route) => {
                         route.osd = self.replica_for(&map, seq, route.pg).unwrap_or(route.osd);
-                        let packet = self.packet(seq, &route);
                         let address =
                             map.address(route.osd).expect("a route leads to an OSD that is up");
                         let to = Address::Osd { id: route.osd, address: address.into() };
-                        return self.send(now, seq, to, packet, Some(route), out);
+                        return self.send_to_osd(now, seq, to, route, out);
                     }
                 },
             },
         };
         self.calls.get_mut(&seq).expect("just seen").state = state;
-    }
-
-    fn packet(&mut self, seq: u64, route: &route::Route) -> Packet {
-        let (epoch, auth_epoch) = (self.following.epoch(), self.following.auth_epoch);
-        let open = route.pg.and_then(|pg| self.by_pg.get(&pg));
-        let first = open.and_then(|open| open.first().copied());
-        let answered_below =
-            if mutant!(AnsweredTooFar) { seq } else { first.unwrap_or(seq).min(seq) };
-        let unanswered = open.map(|open| unanswered::named(open, seq)).unwrap_or_default();
-        let call = &self.calls[&seq];
-        let packet = match &call.ask {
-            Ask::Object { op, data, .. } => {
-                let (measured, times) = (call.measured, self.measure.take(route.osd));
-                let told = OsdOp { answered_below, unanswered, ..(**op).clone() };
-                let op = OsdOp { measured, times, auth_epoch, ..told };
-                Packet::new(epoch, op).with(data.clone())
-            }
-            Ask::Pg { op, .. } => Packet::new(epoch, OsdOp { auth_epoch, ..(**op).clone() }),
-            Ask::PgAdmin { admin, .. } | Ask::Osd { admin, .. } => {
-                Packet::new(epoch, admin.clone())
-            }
-            Ask::Monitors(_) | Ask::Map(_) | Ask::FsMap(_) | Ask::Sleep | Ask::OsdAt { .. } => {
-                unreachable!("never routed to an OSD")
-            }
-        };
-        Packet { pg: route.pg, ..packet }
-    }
-
-    fn send(
-        &mut self,
-        now: Instant,
-        seq: u64,
-        to: Address,
-        packet: Packet,
-        route: Option<route::Route>,
-        out: &mut Outbox<ClientEffect>,
-    ) {
-        let call = self.calls.get_mut(&seq).expect("only known calls are sent");
-        call.state = State::Sent(route);
-        call.sent_at = now;
-        call.attempts += 1;
-        if call.attempts == 1 {
-            call.first_sent_at = now;
-        }
-        let seq = seq | u64::from(mutant!(ResentAsNew) && call.attempts > 1) << 40;
-        let packet = packet.request(RequestId { client: self.config.client_id, seq });
-        out.push(ClientEffect::Send { to, packet });
     }
 
     /// Not now: again after a while, or when the map changes.
@@ -451,13 +414,8 @@ impl Objecter {
                 near.remove();
             }
         }
-        if let Some(pg) = self.pg_of(&call.ask)
-            && let Entry::Occupied(mut near) = self.by_pg.entry(pg)
-        {
-            near.get_mut().remove(&seq);
-            if near.get().is_empty() {
-                near.remove();
-            }
+        if let Some(pg) = self.pg_of(&call.ask) {
+            self.by_pg.remove(pg, seq);
         }
         Some(call)
     }
@@ -484,7 +442,7 @@ impl Objecter {
 
     /// Starts what waited for a call on its object to end.
     fn unblock(&mut self, now: Instant, ask: &Ask, out: &mut Outbox<ClientEffect>) {
-        let Ask::Object { object, .. } = ask else { return };
+        let (Ask::Object { object, .. }, true) = (ask, self.has_blocked) else { return };
         let Some(near) = self.by_object.get(&place(object)) else { return };
         let blocked =
             |seq: &&u64| self.calls.get(seq).is_some_and(|call| call.state == State::Blocked);
@@ -498,10 +456,8 @@ impl Objecter {
     fn map_changed(&mut self, now: Instant, out: &mut Outbox<ClientEffect>) {
         let map = self.following.osdmap.clone().expect("called with one");
         let pgs = self.calls.iter().filter_map(|(&seq, call)| Some((self.pg_of(&call.ask)?, seq)));
-        let mut by_pg: BTreeMap<PgId, BTreeSet<u64>> = BTreeMap::new();
-        for (pg, seq) in pgs {
-            by_pg.entry(pg).or_default().insert(seq);
-        }
+        let mut by_pg = unanswered::ByPg::default();
+        pgs.for_each(|(pg, seq)| by_pg.insert(pg, seq));
         self.by_pg = by_pg;
         self.measure.retain(|osd| map.osd(osd).is_some());
         let seqs: Vec<u64> = self.calls.keys().copied().collect();
@@ -599,6 +555,7 @@ impl Machine for Objecter {
     type Event = ClientEvent;
     type Effect = ClientEffect;
 
+    #[inline]
     fn step(&mut self, now: Instant, event: ClientEvent, out: &mut Outbox<ClientEffect>) {
         self.now = now;
         match event {
@@ -622,9 +579,11 @@ impl Machine for Objecter {
         while let Some(seq) = self.fresh.pop_front() {
             self.start(now, seq, out);
         }
-        self.send_on_links(out);
-        for ask in std::mem::take(&mut self.cancelled) {
-            self.unblock(now, &ask, out);
+        if !self.links.is_empty() || !self.services.is_empty() {
+            self.send_on_links(out);
+        }
+        if !self.cancelled.is_empty() {
+            std::mem::take(&mut self.cancelled).iter().for_each(|ask| self.unblock(now, ask, out));
         }
         self.admit(now, out);
         if self.following.next_subscribe <= now {
@@ -660,7 +619,11 @@ impl Machine for Objecter {
             "what is on the wire is counted"
         );
         assert!(ops <= self.limited.ops_max(&self.config), "what is on the wire is bounded");
-        for (seq, call) in &self.calls {
+        for (seq, call) in self.calls.iter() {
+            assert!(
+                self.has_blocked || call.state != State::Blocked,
+                "call {seq} will be unblocked"
+            );
             if let (Ask::Object { object, .. }, Some(_)) = (&call.ask, &call.footprint) {
                 assert!(
                     self.by_object.get(&place(object)).is_some_and(|all| all.contains(seq)),
@@ -669,7 +632,7 @@ impl Machine for Objecter {
             }
             if let Some(pg) = self.pg_of(&call.ask) {
                 assert!(
-                    self.by_pg.get(&pg).is_some_and(|all| all.contains(seq)),
+                    self.by_pg.of(pg).is_some_and(|all| all.contains_key(seq)),
                     "call {seq} is at its PG"
                 );
             }

@@ -42,7 +42,9 @@ impl Slot {
 
     /// Takes the answer out if it has come; else keeps `waker` for `fill` to hand out.
     pub fn poll(&self, waker: &Waker) -> Poll<Result<Reply, OpError>> {
-        if let Some(result) = self.result.take() {
+        if self.result.borrow().is_some()
+            && let Some(result) = self.result.take()
+        {
             return Poll::Ready(result);
         }
         let mut mine = self.waker.borrow_mut();

@@ -213,7 +213,7 @@ pub(super) struct Nodes {
 
 impl Nodes {
     /// Whether the periodic scans would find nothing. Without this, an idle mount with many cached
-    /// inodes would spend a tenth of a core on them.
+    /// inodes would keep visiting all of them.
     pub(super) fn is_at_rest(&mut self) -> bool {
         let rests = |node: &Node| node.untold.is_none() && node.pages.is_at_rest();
         let (clock, was_at_rest) = self.scanned;

@@ -51,7 +51,8 @@ impl Image {
             (Some(only), None) => vec![read_piece(&data, only).await?],
             _ => {
                 let pieces = self.inner.layout.pieces(offset, length);
-                concurrent::all(pieces, WINDOW, |piece| read_piece(&data, piece)).await?
+                // Boxed, as the future of every read would be as large.
+                Box::pin(concurrent::all(pieces, WINDOW, |piece| read_piece(&data, piece))).await?
             }
         };
         self.confirm_read().await?;
@@ -95,7 +96,7 @@ impl Image {
                     let object = data.object(piece.object);
                     async move { object.write(piece.offset, part).await }
                 };
-                concurrent::all(pieces, WINDOW, write).await.map(drop)
+                Box::pin(concurrent::all(pieces, WINDOW, write)).await.map(drop)
             }
         }
     }

@@ -62,11 +62,14 @@ impl Layout {
 /// begins with the image's family, the first of a line of clones, so that equal parts of all of
 /// them lie together.
 pub(super) fn data_name(family: &str, object: u64, id: &str) -> String {
-    let digit = |at: u32| char::from(b"0123456789abcdef"[(object >> (4 * at)) as usize % 16]);
+    let digit = |at: usize| b"0123456789abcdef"[(object >> (60 - 4 * at)) as usize % 16];
+    let digits: [u8; 16] = std::array::from_fn(digit);
     // Every request makes one, and `format!` would move it three times.
     let mut name = String::with_capacity(family.len() + 18 + id.len());
-    name.extend([family, "."]);
-    name.extend((0..16).rev().map(digit).chain([TAG_END]));
+    name.push_str(family);
+    name.push('.');
+    name.push_str(str::from_utf8(&digits).expect("digits are ASCII"));
+    name.push(TAG_END);
     name + id
 }
 

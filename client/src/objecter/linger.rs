@@ -97,6 +97,9 @@ impl Objecter {
             (linger.call.is_none() && linger.next <= now && linger.shared.lost.borrow().is_none())
                 .then_some(id)
         };
+        if !self.lingers.values().any(|linger| linger.next <= now) {
+            return;
+        }
         let due: Vec<u64> = self.lingers.iter().filter_map(due).collect();
         for id in due {
             let linger = &self.lingers[&id];

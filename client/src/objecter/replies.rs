@@ -246,6 +246,12 @@ fn is_assertion(kind: &ObjectOpKind) -> bool {
 
 /// Checks every piece of read data against the checksums that came with it.
 fn verify(reply: &OsdOpReply, data: &Data) -> Result<(), String> {
+    if let [only] = &reply.results[..]
+        && only.length == data.bytes.len() as u64
+        && data.verify(only.offset).is_ok()
+    {
+        return Ok(());
+    }
     let mut cut = data.cutter();
     for result in &reply.results {
         let length =

@@ -23,7 +23,9 @@ impl Objecter {
         self.nearest.expire(now);
         let mut again = Vec::new();
         let mut late = Vec::new();
-        for (&seq, call) in &self.calls {
+        self.has_blocked = false;
+        for (&seq, call) in self.calls.iter() {
+            self.has_blocked |= matches!(call.state, State::Blocked);
             if call.deadline.is_some_and(|deadline| deadline <= now) {
                 late.push(seq);
                 continue;
@@ -73,8 +75,10 @@ impl Objecter {
         let needs = match self.needs(call) {
             // Between two attempts to connect, it is the same OSD that does not answer.
             Needs::Connection
-                if matches!(call.ask, Ask::Object { .. })
-                    && let Some(Routed::To(route)) = routed() =>
+                if matches!(
+                    call.ask,
+                    Ask::Object { .. } | Ask::Pg { .. } | Ask::PgAdmin { .. } | Ask::Osd { .. }
+                ) && let Some(Routed::To(route)) = routed() =>
             {
                 Needs::Answer { osd: route.osd, pg: route.pg }
             }
