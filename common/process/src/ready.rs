@@ -10,7 +10,8 @@ use std::time::Duration;
 
 /// The status of a daemon that takes part in its cluster.
 pub const UP: &str = "up";
-const OSD_WAITS: &str =
+/// The status of an OSD that does not.
+pub const OSD_WAITS: &str =
     "listening, and waiting for the monitors to mark it up; 'nacre explain osd N' says why";
 
 /// How much more time is asked for at once, and how often.
@@ -23,10 +24,14 @@ pub struct Told(Option<bool>);
 
 impl Told {
     /// The daemon serves its port. `waiting`: what it waits for while it is not up.
+    #[inline]
     pub fn tell(&mut self, up: bool, waiting: &str) {
-        if self.0 == Some(up) {
-            return;
+        if self.0 != Some(up) {
+            self.tell_change(up, waiting);
         }
+    }
+
+    fn tell_change(&mut self, up: bool, waiting: &str) {
         let status = NotifyState::Status(if up { UP } else { waiting });
         if self.0.is_none() {
             notify(&[NotifyState::Ready, status]);

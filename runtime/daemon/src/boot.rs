@@ -5,11 +5,11 @@ use super::Lineage;
 use super::admission::REPORT_FILE;
 use crate::cpu_wait::CpuWait;
 use nacre_crush::Location;
-use nacre_osd::{Osd, OsdEffect, OsdEvent};
+use nacre_osd::{Osd, OsdEffect};
 use nacre_runtime::driver::{replace_binary_file, replace_file};
 use nacre_runtime::kv::RocksKv;
 use nacre_store::Store;
-use nacre_types::{Epoch, Feature, Instant, Machine, Outbox};
+use nacre_types::{Epoch, Feature, Instant, Outbox};
 use nacre_wire::Packet;
 use nacre_wire::messages::{HostState, Subscribe};
 use std::path::{Path, PathBuf};
@@ -35,6 +35,8 @@ pub(super) struct WatchBoot {
     dir: PathBuf,
     /// Only whole disks have one: release 0.1.0 would not keep it current.
     lineage: Option<Lineage>,
+    /// The OSD's instance after the last step.
+    instance: u64,
     cpu_wait: CpuWait,
     was_up: bool,
     is_outdated: bool,
@@ -44,6 +46,7 @@ pub(super) struct WatchBoot {
 impl WatchBoot {
     pub fn new(osd: Osd<Store<RocksKv>>, dir: &Path, lineage: Option<Lineage>) -> WatchBoot {
         WatchBoot {
+            instance: osd.config().instance,
             osd,
             dir: dir.into(),
             lineage,
@@ -107,22 +110,17 @@ impl WatchBoot {
             );
         }
     }
-}
 
-impl Machine for WatchBoot {
-    type Event = OsdEvent;
-    type Effect = OsdEffect;
-
-    fn step(&mut self, now: Instant, event: OsdEvent, out: &mut Outbox<OsdEffect>) {
-        if self.is_outdated {
-            return;
-        }
+    /// Returns whether the OSD may take a step.
+    pub fn before_step(&mut self, now: Instant) -> bool {
         if self.cpu_wait.was_short(now) {
             self.osd.note_cpu_shortage(now);
         }
-        let instance = self.osd.config().instance;
-        self.osd.step(now, event, out);
-        if self.osd.config().instance != instance
+        !self.is_outdated
+    }
+
+    pub fn after_step(&mut self, out: &mut Outbox<OsdEffect>) {
+        if std::mem::replace(&mut self.instance, self.osd.config().instance) != self.instance
             && let Some(lineage) = &mut self.lineage
             && let Err(error) = lineage.record_start(self.osd.config().instance)
         {
@@ -144,13 +142,5 @@ impl Machine for WatchBoot {
             }
         }
         self.was_up = is_up;
-    }
-
-    fn next_deadline(&self) -> Option<Instant> {
-        self.osd.next_deadline()
-    }
-
-    fn check(&self) {
-        self.osd.check();
     }
 }

@@ -18,11 +18,13 @@ pub(crate) struct CpuWait {
 impl CpuWait {
     /// Whether a period has just ended in which the thread was short of CPU. A kernel without these
     /// statistics never says so.
+    #[inline]
     pub fn was_short(&mut self, now: Instant) -> bool {
-        let period = now.since(self.sampled);
-        if period < PERIOD {
-            return false;
-        }
+        now >= self.sampled + PERIOD && self.sample(now)
+    }
+
+    fn sample(&mut self, now: Instant) -> bool {
+        let period: Duration = now.since(self.sampled);
         self.sampled = now;
         let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
         let waited =

@@ -4,12 +4,11 @@ use super::boot::{self, WatchBoot};
 use super::recovery_files::{COPY_FILE, KeepCopy, MONITORS_DIR_VARIABLE};
 use super::wrappers::{WatchHost, space};
 use super::{Lineage, RENUMBER_HINT, Settings, admission};
-use crate::osd_metrics::{ServeMetrics, disk_occupation};
-use crate::reach::WatchReach;
+use crate::osd_machine::OsdMachine;
+use crate::osd_metrics::disk_occupation;
 use anyhow::Context as _;
-use nacre_admin::osd_daemon::perf::Perf;
 use nacre_osd::{Osd, OsdConfig, Tunables};
-use nacre_process::ready::{MoreTime, WatchReady};
+use nacre_process::ready::MoreTime;
 use nacre_process::{random_u64, shutdown};
 use nacre_runtime::clock::Clock;
 use nacre_runtime::disk::{BlockDevice, DiskRing, Refusal};
@@ -148,26 +147,7 @@ async fn serve(
     let (credentials, scratch_bytes) = (messenger.credentials(), flushes.scratch_meter());
     let machine =
         WatchHost::new(machine, WatchBoot::set_host_state, &dir, credentials, scratch_bytes)?;
-    let machine = KeepCopy::new(
-        machine,
-        |boot, packet| boot.osd.with_report(packet),
-        |boot| boot.osd.map().level(),
-        &dir,
-    )?;
-    let machine = ServeMetrics::new(
-        machine,
-        |kept, now, sender| {
-            let osd = &kept.host.machine.osd;
-            osd.is_monitor(sender).then(|| osd.perf(now, &Perf::default()))
-        },
-        occupation,
-    );
-    let machine = WatchReach::new(
-        machine,
-        |served, clients, detours| served.machine.host.machine.osd.set_reach(clients, detours),
-        &messenger,
-    );
-    let mut machine = WatchReady::new(machine, |all| all.machine.machine.host.machine.osd.is_up());
+    let mut machine = OsdMachine::new(KeepCopy::new(machine, &dir)?, &messenger, occupation);
     let parts = OsdParts { clock, messenger: &messenger, disk: &mut disk, flushes: &mut flushes };
     let ended = run_osd(&mut machine, parts, shutdown()).await;
     messenger.shutdown().await;

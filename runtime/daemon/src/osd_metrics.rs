@@ -1,65 +1,45 @@
 //! An OSD's side: it answers a monitor's request for its samples.
 
-use nacre_admin::osd_daemon::perf::{Counters, LATENCY_BOUNDS_US};
+use nacre_admin::osd_daemon::perf::{Counters, LATENCY_BOUNDS_US, Perf};
 use nacre_metrics::{Histogram, Samples, table};
-use nacre_osd::{OsdEffect, OsdEvent};
+use nacre_osd::{Osd, OsdEffect, OsdEvent};
+use nacre_store::ObjectStore;
 use nacre_telemetry::metrics::process;
 use nacre_telemetry::metrics::protocol::OSD_COMMAND;
-use nacre_types::{EntityName, Epoch, Instant, Machine, Outbox};
+use nacre_types::{Epoch, Instant, Outbox};
 use nacre_wire::messages::PgAdminReply;
 use nacre_wire::{Address, Message, Packet};
 use rustix::fs::{major, minor};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::Path;
 
-/// `None` if the entity may not read them.
-type ReadCounters<M> = fn(&M, Instant, &EntityName) -> Option<Counters>;
-
-/// Adds what only the process knows to the OSD's counters. Passes all other events through.
-pub struct ServeMetrics<M> {
-    pub machine: M,
-    counters: ReadCounters<M>,
-    constant: Samples,
+/// Replies if the event is a monitor's request, and returns whether it was.
+#[inline]
+pub fn serve(
+    osd: &Osd<impl ObjectStore>,
+    now: Instant,
+    event: &OsdEvent,
+    constant: &Samples,
+    out: &mut Outbox<OsdEffect>,
+) -> bool {
+    let OsdEvent::Received { from, packet } = event else { return false };
+    let is_request: bool = matches!(&packet.message, Message::PgAdmin(it) if it.command == OSD_COMMAND)
+        && osd.is_monitor(&from.entity);
+    if is_request {
+        let reply: PgAdminReply = reply(&osd.perf(now, &Perf::default()), constant.clone());
+        let packet = Packet::new(Epoch::ZERO, reply).request(packet.request);
+        out.push(OsdEffect::Send { to: Address::Session(from.session), packet });
+    }
+    is_request
 }
 
-impl<M> ServeMetrics<M> {
-    pub fn new(machine: M, counters: ReadCounters<M>, constant: Samples) -> Self {
-        ServeMetrics { machine, counters, constant }
-    }
-
-    #[cold]
-    fn reply(&self, counters: &Counters) -> PgAdminReply {
-        let mut samples = self.constant.clone();
-        process::collect(&mut samples);
-        collect(counters, &mut samples);
-        let json = serde_json::to_string(&samples).expect("it has no maps");
-        PgAdminReply { json, ..PgAdminReply::default() }
-    }
-}
-
-impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Machine for ServeMetrics<M> {
-    type Event = OsdEvent;
-    type Effect = OsdEffect;
-
-    fn step(&mut self, now: Instant, event: OsdEvent, out: &mut Outbox<OsdEffect>) {
-        if let OsdEvent::Received { from, packet } = &event
-            && let Message::PgAdmin(admin) = &packet.message
-            && admin.command == OSD_COMMAND
-            && let Some(counters) = (self.counters)(&self.machine, now, &from.entity)
-        {
-            let packet = Packet::new(Epoch::ZERO, self.reply(&counters)).request(packet.request);
-            return out.push(OsdEffect::Send { to: Address::Session(from.session), packet });
-        }
-        self.machine.step(now, event, out);
-    }
-
-    fn next_deadline(&self) -> Option<Instant> {
-        self.machine.next_deadline()
-    }
-
-    fn check(&self) {
-        self.machine.check();
-    }
+/// Adds what only the process knows to the OSD's counters.
+#[cold]
+fn reply(counters: &Counters, mut samples: Samples) -> PgAdminReply {
+    process::collect(&mut samples);
+    collect(counters, &mut samples);
+    let json = serde_json::to_string(&samples).expect("it has no maps");
+    PgAdminReply { json, ..PgAdminReply::default() }
 }
 
 fn collect(counters: &Counters, samples: &mut Samples) {

@@ -4,6 +4,7 @@
 //! Below level 3, an OSD beside a monitor also keeps the key, as the releases of that level expect.
 //! It reads the key from the monitor's directory: a host name would be only a claim.
 
+use super::boot::WatchBoot;
 use super::wrappers::WatchHost;
 use bytes::Bytes;
 use nacre_admin::Command as _;
@@ -12,9 +13,7 @@ use nacre_mon::{RecoveryKey, StateCopy};
 use nacre_net::host::host_name;
 use nacre_osd::{OsdEffect, OsdEvent};
 use nacre_runtime::driver::{replace_binary_file, replace_file};
-use nacre_types::{
-    ClientId, EntityName, Epoch, Feature, Instant, Level, Machine, Outbox, RequestId,
-};
+use nacre_types::{ClientId, EntityName, Epoch, Feature, Instant, Level, Outbox, RequestId};
 use nacre_wire::messages::Command;
 use nacre_wire::{Address, ErrorCode, Message, Packet};
 use std::fs;
@@ -89,13 +88,9 @@ fn save_copy(dir: &Path, tag: String, copy: &[u8]) -> io::Result<String> {
     Ok(if path.is_file() { tag } else { String::new() })
 }
 
-/// Passes everything through to an OSD, keeps the copy in its directory current, and reports to the
-/// monitors why it is not.
-pub struct KeepCopy<M> {
-    pub host: WatchHost<M>,
-    /// Lets a monitor refuse the request if its state is older than the copy.
-    with_report: fn(&M, Packet) -> Packet,
-    level: fn(&M) -> Level,
+/// Keeps the copy in an OSD's directory current, and reports to the monitors why it is not.
+pub(crate) struct KeepCopy {
+    pub host: WatchHost<WatchBoot>,
     request: RequestId,
     next_request: Instant,
     /// The tag of the copy that is on disk.
@@ -107,14 +102,9 @@ pub struct KeepCopy<M> {
     written: Receiver<io::Result<String>>,
 }
 
-impl<M> KeepCopy<M> {
+impl KeepCopy {
     /// A thread writes the files, because a slow file system must not stop the OSD.
-    pub fn new(
-        host: WatchHost<M>,
-        with_report: fn(&M, Packet) -> Packet,
-        level: fn(&M) -> Level,
-        dir: &Path,
-    ) -> io::Result<KeepCopy<M>> {
+    pub fn new(host: WatchHost<WatchBoot>, dir: &Path) -> io::Result<KeepCopy> {
         let dir = dir.to_path_buf();
         let (answers, inbox) = sync_channel::<(String, Bytes, Level)>(1);
         let (done, written) = std::sync::mpsc::channel();
@@ -133,8 +123,6 @@ impl<M> KeepCopy<M> {
         let request = RequestId { client: ClientId::claimed(nacre_process::random_u64()), seq: 0 };
         Ok(KeepCopy {
             host,
-            with_report,
-            level,
             request,
             next_request: Instant::ZERO,
             tag: String::new(),
@@ -169,7 +157,8 @@ impl<M> KeepCopy<M> {
         self.request.seq += 1;
         let json = RecoveryCopy { have: self.tag.clone() }.to_json();
         let packet = Packet::new(Epoch::ZERO, Command { json, ..Command::default() });
-        let packet = (self.with_report)(&self.host.machine, packet);
+        // The report lets a monitor refuse the request if its state is older than the copy.
+        let packet = self.host.machine.osd.with_report(packet);
         out.push(OsdEffect::Send { to: Address::AnyMon, packet: packet.request(self.request) });
     }
 
@@ -185,7 +174,7 @@ impl<M> KeepCopy<M> {
                 let _ = self.answers.try_send((
                     answer.tag,
                     reply.output.clone(),
-                    (self.level)(&self.host.machine),
+                    self.host.machine.osd.map().level(),
                 ));
                 return;
             }
@@ -199,32 +188,21 @@ impl<M> KeepCopy<M> {
             self.fail(format!("the monitors refuse its request: {text}"));
         }
     }
-}
 
-impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Machine for KeepCopy<M> {
-    type Event = OsdEvent;
-    type Effect = OsdEffect;
-
-    fn step(&mut self, now: Instant, event: OsdEvent, out: &mut Outbox<OsdEffect>) {
+    /// Sends a request if one is due. Returns whether the event is the reply to one.
+    pub fn handle(&mut self, now: Instant, event: &OsdEvent, out: &mut Outbox<OsdEffect>) -> bool {
         if now >= self.next_request {
             self.ask(now, out);
         }
-        if let OsdEvent::Received { from, packet } = &event
+        if let OsdEvent::Received { from, packet } = event
             && matches!(from.entity, EntityName::Mon(_))
         {
             if packet.request.client.number == self.request.client.number {
-                return self.answered(now, &packet.message);
+                self.answered(now, &packet.message);
+                return true;
             }
             self.is_monitor_heard = true;
         }
-        self.host.step(now, event, out);
-    }
-
-    fn next_deadline(&self) -> Option<Instant> {
-        self.host.next_deadline()
-    }
-
-    fn check(&self) {
-        self.host.check();
+        false
     }
 }

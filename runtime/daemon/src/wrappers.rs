@@ -90,13 +90,9 @@ impl<M> WatchHost<M> {
             seen: HostState::default(),
         })
     }
-}
 
-impl<M: Machine> Machine for WatchHost<M> {
-    type Event = M::Event;
-    type Effect = M::Effect;
-
-    fn step(&mut self, now: Instant, event: M::Event, out: &mut Outbox<M::Effect>) {
+    /// For a caller that steps the inner machine itself.
+    pub(crate) fn before_step(&mut self, now: Instant) {
         nacre_telemetry::crash::signals::halt_if_dying();
         if now >= self.next_look {
             self.next_look = now + SAMPLE_PERIOD / 4;
@@ -107,6 +103,15 @@ impl<M: Machine> Machine for WatchHost<M> {
                 (self.set)(&mut self.machine, host);
             }
         }
+    }
+}
+
+impl<M: Machine> Machine for WatchHost<M> {
+    type Event = M::Event;
+    type Effect = M::Effect;
+
+    fn step(&mut self, now: Instant, event: M::Event, out: &mut Outbox<M::Effect>) {
+        self.before_step(now);
         self.machine.step(now, event, out);
     }
 

@@ -152,9 +152,11 @@ impl DiskRing {
     }
 
     /// Nothing queued, nothing in flight, nothing to take.
+    #[inline]
     pub fn is_idle(&self) -> bool {
         let discarding = self.discarder.as_ref().is_some_and(|discarder| !discarder.is_idle());
-        self.in_flight == 0 && self.waiting.is_empty() && self.done.is_empty() && !discarding
+        let is_queued: bool = !self.waiting.is_empty() || self.barrier.is_ready();
+        self.in_flight == 0 && !is_queued && self.done.is_empty() && !discarding
     }
 
     /// Queues a request. [`DiskRing::submit`] starts it.
@@ -197,8 +199,12 @@ impl DiskRing {
     /// Hands what is queued to the kernel, as far as it takes it, and takes up completions.
     pub fn submit(&mut self) {
         loop {
-            self.start_flushes();
-            self.issue();
+            if self.barrier.is_ready() {
+                self.start_flushes();
+            }
+            if !self.waiting.is_empty() {
+                self.issue();
+            }
             self.engine.submit();
             self.reap();
             // A flush whose writes have ended starts now, and so does a request to be continued or
@@ -212,6 +218,7 @@ impl DiskRing {
     }
 
     /// The next of the finished requests that the last [`DiskRing::submit`] has found.
+    #[inline]
     pub fn take_done(&mut self) -> Option<DiskDone> {
         self.done.pop_front()
     }
@@ -301,6 +308,7 @@ impl DiskRing {
         Ok(())
     }
 
+    #[inline(never)]
     fn start_flushes(&mut self) {
         if self.sync_in_flight {
             return;
@@ -325,6 +333,7 @@ impl DiskRing {
     }
 
     /// Moves waiting operations into the submission queue.
+    #[inline(never)]
     fn issue(&mut self) {
         let durable_writes =
             self.durable_writes && self.disk.flush_failure.is_none() && !self.sync_in_flight;
@@ -363,6 +372,7 @@ impl DiskRing {
         }
     }
 
+    #[inline(never)]
     fn completed(&mut self, index: usize, result: i32) {
         let operation =
             self.operations[index].as_mut().expect("a completion belongs to an operation");

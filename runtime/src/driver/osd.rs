@@ -21,12 +21,14 @@ use crate::clock::Clock;
 use crate::disk::DiskRing;
 use crate::kv::KvFlushes;
 use crate::messenger::{Messenger, MessengerEvent};
-use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use nacre_net::reactor::Woken;
 use nacre_osd::{OsdEffect, OsdEvent};
 use nacre_types::{Instant, Machine, Outbox};
 use nacre_wire::Address;
-use std::future::Future;
-use std::task::Poll;
+use std::future::{Future, poll_fn};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 /// Packets taken in one turn.
@@ -55,9 +57,12 @@ where
     M: Machine<Event = OsdEvent, Effect = OsdEffect>,
 {
     let alarm = Alarm::new(parts.clock);
+    let shutdown = pin!(shutdown);
     let mut driver = Driver {
         machine,
         parts,
+        shutdown: Some(shutdown),
+        woken: Woken::of_this_task().await,
         effects: Outbox::new(),
         gathering: false,
         has_sent: false,
@@ -66,12 +71,16 @@ where
         revocation: Revocation::default(),
         ended: None,
     };
-    driver.run(alarm, shutdown).await
+    driver.run(alarm).await
 }
 
-struct Driver<'a, M> {
-    machine: &'a mut M,
+struct Driver<'a, 'b, M> {
+    machine: &'b mut M,
     parts: OsdParts<'a>,
+    /// `None` once it has resolved.
+    shutdown: Option<Pin<&'b mut (dyn Future<Output = ()> + 'b)>>,
+    /// The waker for `shutdown` and the index's flushes.
+    woken: Arc<Woken>,
     effects: Outbox<OsdEffect>,
     /// The machine has asked for `Gathered`.
     gathering: bool,
@@ -84,10 +93,8 @@ struct Driver<'a, M> {
     ended: Option<Ended>,
 }
 
-impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
-    async fn run(&mut self, mut alarm: Alarm, shutdown: impl Future<Output = ()>) -> Ended {
-        // The set polls its future only when that has been woken, and not at every request.
-        let mut shutdown: FuturesUnordered<_> = [shutdown].into_iter().collect();
+impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, '_, M> {
+    async fn run(&mut self, mut alarm: Alarm) -> Ended {
         let mut next_look: Instant = self.parts.clock.now() + DISK_LOOK_EVERY;
         self.tick();
         let mut turns = 0;
@@ -125,15 +132,16 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
             self.has_sent = false;
             let deadline: Instant =
                 self.machine.next_deadline().unwrap_or(next_look).min(next_look);
+            let is_disk_busy: bool = !self.parts.disk.is_idle();
+            let (messenger, woken) = (self.parts.messenger, &self.woken);
             tokio::select! {
                 biased;
-                Some(()) = shutdown.next() => self.step(OsdEvent::Stop),
-                done = self.parts.disk.next_done() => self.step(OsdEvent::Disk(done)),
-                event = self.parts.messenger.next_event() => self.messenger_event(event),
-                flushed = self.parts.flushes.next_flushed() => {
-                    self.step(OsdEvent::KvFlushed { token: flushed.token, result: flushed.result });
-                }
-                () = alarm.wait(Some(deadline)) => self.now = self.parts.clock.now(),
+                done = self.parts.disk.next_done(), if is_disk_busy => self.step(OsdEvent::Disk(done)),
+                event = poll_fn(|cx| messenger.poll_boxed_event(cx)) => self.messenger_event(event),
+                () = poll_fn(|cx| match woken.is_set() {
+                    true => Poll::Ready(()),
+                    false => alarm.poll(cx, Some(deadline)),
+                }) => self.now = self.parts.clock.now(),
             }
             if self.now >= next_look {
                 next_look = self.now + DISK_LOOK_EVERY;
@@ -145,9 +153,11 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
     /// Handles what is ready; false if nothing was.
     fn turn(&mut self) -> bool {
         let mut busy = false;
-        self.parts.disk.submit();
+        if !self.parts.disk.is_idle() {
+            self.parts.disk.submit();
+        }
         for _ in 0..PACKETS_PER_TURN {
-            let Some(event) = self.parts.messenger.try_event() else { break };
+            let Some(event) = self.parts.messenger.try_boxed_event() else { break };
             busy = true;
             self.messenger_event(event);
         }
@@ -155,15 +165,28 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
             busy = true;
             self.step(OsdEvent::Disk(done));
         }
-        while let Some(flushed) = self.parts.flushes.try_flushed() {
+        if self.woken.take() {
             busy = true;
-            self.step(OsdEvent::KvFlushed { token: flushed.token, result: flushed.result });
+            self.poll_rare_events();
         }
         if self.machine.next_deadline().is_some_and(|deadline| deadline <= self.now) {
             busy = true;
             self.tick();
         }
         busy
+    }
+
+    #[cold]
+    fn poll_rare_events(&mut self) {
+        let waker: Waker = self.woken.clone().into();
+        let cx = &mut Context::from_waker(&waker);
+        let mut flushed = |this: &mut Self| pin!(this.parts.flushes.next_flushed()).poll(cx);
+        while let Poll::Ready(done) = flushed(self) {
+            self.step(OsdEvent::KvFlushed { token: done.token, result: done.result });
+        }
+        if self.shutdown.take_if(|shutdown| shutdown.as_mut().poll(cx).is_ready()).is_some() {
+            self.step(OsdEvent::Stop);
+        }
     }
 
     /// Nothing more is at hand: the disk gets what the steps since the last time led to.
@@ -178,11 +201,11 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
         self.step(OsdEvent::Tick { wall_ms });
     }
 
-    fn messenger_event(&mut self, event: MessengerEvent) {
+    fn messenger_event(&mut self, event: Box<MessengerEvent>) {
         if let Some(reason) = self.revocation.note(&event, || self.parts.clock.now()) {
             self.ended = Some(Ended::failed(reason));
         }
-        match event {
+        match *event {
             MessengerEvent::Received { from, packet } => {
                 self.step(OsdEvent::Received { from, packet })
             }
@@ -205,17 +228,22 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
         }
     }
 
+    /// Inlining saves a copy of the event.
+    #[inline(always)]
     fn step(&mut self, event: OsdEvent) {
-        if self.ended.is_some() {
-            return;
+        if self.ended.is_none() {
+            self.now = self.parts.clock.now();
+            self.machine.step(self.now, event, &mut self.effects);
+            self.carry_out();
         }
-        self.now = self.parts.clock.now();
-        self.machine.step(self.now, event, &mut self.effects);
+    }
+
+    fn carry_out(&mut self) {
         for effect in self.effects.drain() {
             match effect {
-                OsdEffect::Send { to, packet } => {
+                OsdEffect::Send { ref to, ref packet } => {
                     self.has_sent = true;
-                    self.parts.messenger.send(to, packet);
+                    self.parts.messenger.send_borrowed(to, packet);
                 }
                 OsdEffect::Disk(request) => self.parts.disk.push(request),
                 OsdEffect::Gather => self.gathering = true,
@@ -244,7 +272,7 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, M> {
 /// Unlike `yield_now`, this makes no system call to look at the sockets.
 async fn let_woken_tasks_run() {
     let mut has_yielded: bool = false;
-    std::future::poll_fn(|cx| {
+    poll_fn(|cx| {
         if std::mem::replace(&mut has_yielded, true) {
             return Poll::Ready(());
         }

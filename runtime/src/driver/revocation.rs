@@ -22,6 +22,7 @@ pub(super) struct Revocation {
 
 impl Revocation {
     /// Why the OSD must stop, if it must.
+    #[inline]
     pub fn note(&mut self, event: &MessengerEvent, now: impl Fn() -> Instant) -> Option<String> {
         if self.was_accepted {
             return None;
