@@ -30,6 +30,9 @@ impl DaemonCommand {
         // Whatever a daemon writes is its own: a monitor's store has the key of the cluster's CA in
         // it.
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
+        if matches!(self, DaemonCommand::Osd(_)) {
+            crate::memory::use_huge_pages_from_start(true);
+        }
         match self {
             DaemonCommand::Mon(args) => nacre_monitor::run(&args.dir),
             DaemonCommand::Osd(args) => osd::run(&args.dir).inspect_err(|error| {

@@ -33,6 +33,7 @@ use std::process::ExitCode;
 static MIMALLOC: &(dyn std::alloc::GlobalAlloc + Sync) = &mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    memory::use_huge_pages_from_start(false);
     if let Some(program) = nacre_ceph_tools::Program::called() {
         return program.run();
     }
