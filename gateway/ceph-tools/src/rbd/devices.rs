@@ -40,10 +40,12 @@ pub fn run(arguments: &Arguments) -> Result<()> {
             ("map", "rxbounce") => {}
             // Every device reads from the nearest replica.
             ("map", "read_from_replica=localize") => {}
-            ("map", _) if option.starts_with("crush_location=") => note(
-                "crush_location has no effect: devices are on the node daemon's host, or where its \
-                 NACRE_CRUSH_LOCATION says",
-            ),
+            ("map", _) if option.starts_with("crush_location=") => {
+                return Err(Error::unsupported(
+                    "the option 'crush_location' is not supported, because all devices share the \
+                     node daemon's location: remove it, and set NACRE_CRUSH_LOCATION for that daemon",
+                ));
+            }
             ("unmap", "force") => flags = vec!["--force"],
             _ => return Err(Error::unsupported(format!("the option '{option}' is not supported"))),
         }
