@@ -89,7 +89,7 @@ usage:
   cargo xtask perf metrics  [--seconds S] [--size 1G] [--rounds N]
       4 KiB writes with and without scraping, and the CPU time of one scrape
   cargo xtask perf startup  [--seconds S] [--size 1G]
-      the start of a new cluster, and memory when idle and after random writes
+      the start of a new cluster, its memory and CPU when idle, and memory after random writes
   cargo xtask perf versus   --peer PROGRAM [--seconds S] [--size 1G] [--rounds N]
       the same loads on this build and on another one
   --set KEY=VALUE   a setting of our OSDs, as `nacre config set osd` takes it";

@@ -1,8 +1,9 @@
 //! What one block request costs in Nacre and in `floor`, the least program that does the same job.
 //!
 //! `perf` counts the kernel's events at full speed, and a preloaded library the copied bytes. Then
-//! the servers restart under callgrind, which counts instructions and allocations. A short run that is followed by idle time is subtracted
-//! from each count, which removes the client's start, its handshakes and the servers' timers.
+//! the servers restart under callgrind, which counts instructions and allocations. A short run that
+//! is followed by idle time is subtracted from each count, which removes the client's start, its
+//! handshakes and the servers' timers.
 //! `$NACRE_COUNTS` selects a part, such as `Nacre,Callgrind`.
 
 mod tools;
@@ -26,13 +27,12 @@ const START_TIMEOUT: Duration = Duration::from_secs(300);
 const SHORT_SHARE: f64 = 0.4;
 /// The first is the primary's. The namespace has no other user of them.
 const FLOOR_PORTS: [&str; 3] = ["7001", "7002", "7003"];
-/// The instructions that a 4 KiB request may take, by kind and depth. They are a sixth above the
-/// published counts, which vary by a tenth, and only keep those from growing. Lower them with each gain.
+/// The instructions that a 4 KiB request may take, by kind and depth: half of those of release 0.2.0.
 const INSTRUCTIONS_MAX: [(&str, u32, f64); 4] = [
-    ("randread", 1, 159e3),
-    ("randread", 32, 130e3),
-    ("randwrite", 1, 567e3),
-    ("randwrite", 32, 314e3),
+    ("randread", 1, 106e3),
+    ("randread", 32, 76e3),
+    ("randwrite", 1, 408e3),
+    ("randwrite", 32, 214e3),
 ];
 
 /// A server that is killed when this is dropped.

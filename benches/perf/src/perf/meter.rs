@@ -86,7 +86,16 @@ impl DiskCounters {
 }
 
 pub fn resident_mib(pid: i32) -> anyhow::Result<f64> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
-    Ok(kib.context("no VmRSS")?.trim().parse::<f64>()? / 1024.0)
+    mib_in(&format!("/proc/{pid}/status"), "VmRSS:")
+}
+
+/// Resident memory, with each shared page divided among the processes that use it.
+pub fn proportional_mib(pid: i32) -> anyhow::Result<f64> {
+    mib_in(&format!("/proc/{pid}/smaps_rollup"), "Pss:")
+}
+
+fn mib_in(path: &str, field: &str) -> anyhow::Result<f64> {
+    let text: String = std::fs::read_to_string(path)?;
+    let kib = text.lines().find_map(|line| line.strip_prefix(field)?.strip_suffix("kB"));
+    Ok(kib.with_context(|| format!("{path} lacks {field}"))?.trim().parse::<f64>()? / 1024.0)
 }
