@@ -4,6 +4,7 @@ use super::Args;
 use super::meter::{process_cpu, proportional_mib, resident_mib};
 use super::side::{Load, Nacre, Side as _};
 use nacre_tests::cluster::Cluster;
+use nacre_tests::node::unmount_below;
 use std::time::{Duration, Instant};
 
 pub fn run(args: &Args) -> anyhow::Result<()> {
@@ -14,7 +15,11 @@ pub fn run(args: &Args) -> anyhow::Result<()> {
         println!("{daemon}: {:.0} MiB when idle", resident_mib(cluster.pid(&daemon)?)?);
     }
     drop(cluster);
-    idle_demo(args.seconds)?;
+    let demo: Cluster = Cluster::up(&["--demo"])?;
+    let measured: anyhow::Result<()> = measure_idle(&demo, args.seconds);
+    unmount_below(&demo.path(""));
+    measured?;
+    drop(demo);
     let nacre = Nacre::up(&args.size, "3G", &args.set)?;
     nacre.load(&Load { rw: "randwrite", block: 4096, depth: 32 }, args.seconds)?;
     for (osd, pid) in nacre.osd_pids()?.into_iter().enumerate() {
@@ -23,8 +28,7 @@ pub fn run(args: &Args) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn idle_demo(seconds: f64) -> anyhow::Result<()> {
-    let cluster: Cluster = Cluster::up(&["--demo"])?;
+fn measure_idle(cluster: &Cluster, seconds: f64) -> anyhow::Result<()> {
     let pids = cluster.daemons()?.into_iter().map(|daemon| cluster.pid(&daemon));
     let pids: Vec<i32> = pids.collect::<anyhow::Result<_>>()?;
     let total_after_wait = |of: fn(i32) -> anyhow::Result<f64>, seconds: f64| {
