@@ -38,7 +38,7 @@ use maps_keeper::MapsKeeper;
 use nacre_maps::{AuthMap, OsdMap};
 use nacre_store::{ObjectStore, StoreError, StoreEvent};
 use nacre_types::wording::Phrase;
-use nacre_types::{Epoch, Instant, Machine, Outbox, PgId, Rng, SequenceMap};
+use nacre_types::{Epoch, Instant, Machine, Outbox, PgId, Rng};
 use nacre_wire::messages::{HostState, LogLevel};
 use nacre_wire::{Address, Message, Packet, SessionId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -106,7 +106,7 @@ pub(crate) struct Core<S> {
     /// Those of the step before.
     pub touched_last: Vec<PgId>,
     pub pg_timers: BTreeSet<(Instant, PgId)>,
-    pub pg_timer_of: SequenceMap<Instant>,
+    pub pg_timer_of: BTreeMap<u64, Instant>,
     /// What `open` had to say.
     pub pending: Vec<OsdEffect>,
 }
