@@ -13,6 +13,9 @@ const SAMPLE_PERIOD: Duration = Duration::from_millis(250);
 /// Free space is the best of so many samples: a file that is being deleted is in no directory, and
 /// still takes space.
 const SAMPLES_KEPT: usize = 4;
+/// Writes cannot use up this much free space between two samples of the longer period.
+const AMPLE_BYTES: u64 = 16 << 30;
+const AMPLE_PERIOD: Duration = Duration::from_secs(1);
 
 pub fn millis(seconds: i64) -> u64 {
     seconds.unsigned_abs() * 1000
@@ -65,7 +68,7 @@ impl<M> WatchHost<M> {
         let mut recent_free = VecDeque::new();
         // Parsing the certificate for each sample would be most of an idle daemon's work.
         let (mut cert_pem, mut certificate_end_ms) = (String::new(), 0);
-        let mut sample = move || {
+        let mut send_sample = move || {
             let current: Credentials = credentials.current();
             if current.cert_pem != cert_pem {
                 certificate_end_ms = millis(current.expires_at().unwrap_or(0));
@@ -74,12 +77,15 @@ impl<M> WatchHost<M> {
             let mut space = lasting_space(&dir, &scratch_bytes);
             recent_free.push_front(space.dir_free_bytes);
             recent_free.truncate(SAMPLES_KEPT);
+            let is_ample: bool = space.dir_free_bytes >= AMPLE_BYTES;
             space.dir_free_bytes = recent_free.iter().copied().max().unwrap_or(0);
-            HostState { dir: dir.display().to_string(), certificate_end_ms, is_dir_shared, ..space }
+            let dir: String = dir.display().to_string();
+            sender.send(HostState { dir, certificate_end_ms, is_dir_shared, ..space }).ok()?;
+            Some(if is_ample { AMPLE_PERIOD } else { SAMPLE_PERIOD })
         };
         std::thread::Builder::new().name("host-state".into()).spawn(move || {
-            while sender.send(sample()).is_ok() {
-                std::thread::sleep(SAMPLE_PERIOD);
+            while let Some(period) = send_sample() {
+                std::thread::sleep(period);
             }
         })?;
         Ok(WatchHost {
