@@ -32,7 +32,7 @@ fn a_client_on_a_storage_host_reads_the_newest_data_also_when_that_hosts_osd_die
         }
         let near = |words: &[&str]| {
             let location = match round {
-                2 => ("NODE_NAME", host.clone()),
+                2 => ("NODE_NAME", format!("{host}.example.com")),
                 _ => ("NACRE_CRUSH_LOCATION", format!("host={host}")),
             };
             run(cluster.command(words).envs([location, ("NACRE_LOCAL_SOCKET", socket.into())]))
