@@ -95,7 +95,7 @@ fn measure_cell(
 ) -> PerSystem<Vec<Measurement>> {
     let mut turns: Vec<_> = clusters
         .iter_mut()
-        .filter(|(system, _)| system.serves(cell.service()))
+        .filter(|(system, _)| system.runs(cell))
         .map(|(system, cluster)| {
             let rounds = cluster.as_ref().map(|_| Vec::new()).map_err(String::clone);
             (*system, cluster, rounds)

@@ -4,6 +4,7 @@
 //! floor serve FILE MIB ADDRESS [REPLICA]...
 //! floor bench ADDRESS RW BYTES DEPTH SECONDS
 //! floor gateway PORT ADDRESS
+//! floor mount DIR ADDRESS
 //! ```
 //!
 //! A request crosses TCP in records of the size and cipher of TLS 1.3, and each process checksums
@@ -13,6 +14,7 @@
 
 mod gateway;
 mod link;
+mod mount;
 
 use anyhow::{Result, bail, ensure};
 use io_uring::{IoUring, opcode, types};
@@ -121,6 +123,8 @@ impl Server {
                 }
                 self.commit(&written, replicas)?;
                 written.drain(..).try_for_each(|head| head.send(&mut client, &[]))?;
+            } else if used == 0 {
+                batch.iter().try_for_each(|head| head.send(&mut client, &[]))?;
             } else {
                 self.read(&batch, &mut client)?;
             }
@@ -216,12 +220,13 @@ fn main() -> Result<()> {
             serve(path, mib.parse()?, address, replicas)
         }
         ["gateway", port, address] => gateway::serve(port.parse()?, address),
+        ["mount", path, address] => mount::serve(path, address),
         ["bench", address, rw, bytes, depth, seconds] => {
             bench(address, rw.ends_with("write"), bytes.parse()?, depth.parse()?, seconds.parse()?)
         }
         _ => bail!(
             "usage: floor serve FILE MIB ADDRESS [REPLICA]... | bench ADDRESS RW BYTES DEPTH SECONDS \
-             | gateway PORT ADDRESS"
+             | gateway PORT ADDRESS | mount DIR ADDRESS"
         ),
     }
 }

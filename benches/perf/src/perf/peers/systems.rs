@@ -1,5 +1,7 @@
 //! The systems that are compared, and a running cluster of one. `benches/peers/` starts them.
 
+use super::cells::{Cell, Workload};
+use super::files::Operation;
 use super::objects::Bucket;
 use super::options::Options;
 use super::run_in;
@@ -87,12 +89,20 @@ impl System {
 
     pub fn serves(self, service: &str) -> bool {
         match self {
-            Self::Nacre | Self::Baseline | Self::Ceph | Self::CephSecure => true,
+            Self::Nacre | Self::Baseline | Self::Ceph | Self::CephSecure | Self::Floor => true,
             Self::Minio | Self::MinioNodes | Self::Garage => service == "s3",
             Self::Seaweed => service != "block",
-            Self::Floor => service != "files",
             Self::CephCoded4k | Self::CephCoded64k => service == "block",
             Self::ImageBench | Self::LibrbdCached | Self::CephCached => service == "block",
+        }
+    }
+
+    /// The floor's mount can only create and write files.
+    pub fn runs(self, cell: &Cell) -> bool {
+        match (self, cell.workload) {
+            (Self::Floor, Workload::Files(Operation::Stat | Operation::GitStatus)) => false,
+            (Self::Floor, Workload::WriteBehind(_)) => false,
+            _ => self.serves(cell.service()),
         }
     }
 
