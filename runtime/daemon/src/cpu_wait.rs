@@ -12,7 +12,7 @@ const PARTS: [u32; 2] = [10, 40];
 
 #[derive(Default)]
 pub(crate) struct CpuWait {
-    /// Opening it costs several times as much as reading it.
+    /// It stays open, which saves a path lookup for each sample.
     statistics: Option<File>,
     sampled: Instant,
     waited: Option<Duration>,

@@ -1,4 +1,4 @@
-//! The least mount that can create files, with the guarantees of Nacre's default one.
+//! The least mount that can create files and make them durable at `close`. It has only one client.
 //!
 //! A new name takes one round trip to the server, and joins the next commit. Closing a file that has
 //! data is one commit. The kernel caches everything, and nothing can be read back or listed.
