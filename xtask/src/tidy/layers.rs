@@ -13,8 +13,9 @@ const LAYERS: &[&[&str]] = &[
     &["client"],
     &["mds"],
     &["mgr"],
-    &["runtime"],
-    &["gateway"],
+    &["runtime", "gateway"],
+    &["copies"],
+    &["tools"],
     &["nacre"],
     &["tests"],
     &["benches"],
@@ -81,6 +82,8 @@ mod tests {
         assert!(is_allowed("gateway/node", "tests", Some("dev")));
         assert!(!is_allowed("gateway/node", "tests", None));
         assert!(!is_allowed("client/sdk", "mgr/explain", Some("dev")));
+        assert!(!is_allowed("gateway/s3", "runtime", None));
+        assert!(!is_allowed("gateway/s3", "copies/replication", None));
         assert!(!is_allowed("mon", "osd/store", None));
         assert!(!is_allowed("helpers", "common/types", None));
     }
