@@ -53,7 +53,7 @@ spec:
               matchLabels: {app: nacre-controller}
       containers:
       - name: nacre
-        image: nacre:0.3.0
+        image: nacre:0.4.0
         resources: {requests: {cpu: 50m, memory: 64Mi}}
         imagePullPolicy: IfNotPresent
         command: [nacre, csi, --socket, /csi/csi.sock]
@@ -114,7 +114,7 @@ spec:
       - operator: Exists
       containers:
       - name: nacre
-        image: nacre:0.3.0
+        image: nacre:0.4.0
         resources: {requests: {cpu: 500m, memory: 128Mi}}
         imagePullPolicy: IfNotPresent
         command:
@@ -170,7 +170,7 @@ spec:
       - operator: Exists
       containers:
       - name: nacre
-        image: nacre:0.3.0
+        image: nacre:0.4.0
         resources: {requests: {cpu: 5m, memory: 16Mi}}
         imagePullPolicy: IfNotPresent
         command: [nacre, node, keep]

@@ -38,7 +38,7 @@ spec:
           tolerationSeconds: 5
       containers:
       - name: operator
-        image: nacre:0.3.0
+        image: nacre:0.4.0
         imagePullPolicy: IfNotPresent
         args:
         - operator
@@ -58,7 +58,7 @@ spec:
           value: "0"
         # The default image of the daemons.
         - name: NACRE_IMAGE
-          value: nacre:0.3.0
+          value: nacre:0.4.0
         # While the operator is unready, the CSI controller's pod withdraws the cluster's status.
         readinessProbe:
           exec:

@@ -26,7 +26,7 @@ spec:
       - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 5}
       containers:
       - name: rook-ceph-tools
-        image: nacre:0.3.0
+        image: nacre:0.4.0
         imagePullPolicy: IfNotPresent
         args: [pod, toolbox]
         resources: {requests: {cpu: 5m, memory: 16Mi}}
