@@ -27,7 +27,7 @@ usage:
   cargo xtask perf build [--base COMMIT] [--only head] [--ci]   times of ./x up, an edit and ./x test
   cargo xtask plot FILE... [--out DIR]                   pictures and a table of what `perf images` measured
   cargo xtask image OUT.tar [--name NAME:TAG]            the container image, made without Docker
-  cargo xtask test [--slow] [NAME[::TEST]]               what ./x test runs once the packages are installed
+  cargo xtask test [--slow] [NAME[::TEST]...]            what ./x test runs once the packages are installed
   cargo xtask doc-blocks                                 command blocks of the manual that no test runs
   cargo xtask tidy                                       architecture and style rules";
 

@@ -1,4 +1,4 @@
-//! `cargo xtask test [--slow] [NAME[::TEST]]`: builds and runs the tests for `./x test`.
+//! `cargo xtask test [--slow] [NAME[::TEST]...]`: builds and runs the tests for `./x test`.
 //!
 //! Cargo runs one test program at a time, and the end-to-end tests mostly wait for timeouts. Here
 //! they run side by side, and the deterministic tests use the rest of the CPU at a low priority.
@@ -10,8 +10,8 @@ mod tally;
 use crate::tidy::{PURE, root};
 use anyhow::{Context as _, ensure};
 use build::{Builder, Program};
-use parts::{Choice, Kind, SCRIPTS, SHARING_A_CLUSTER, SWEEP, WITH_RELEASE};
-use std::collections::BTreeMap;
+use parts::{Choice, Kind, SCRIPTS, SHARING_A_CLUSTER, WITH_RELEASE};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read as _, Seek as _};
 use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
@@ -43,15 +43,17 @@ struct Job {
     command: Vec<String>,
 }
 
-fn tests_of(program: &Program) -> anyhow::Result<Vec<String>> {
-    let output = Command::new(&program.executable).args(["--list", "--format=terse"]).output()?;
+fn tests_of(program: &Program, choice: &Choice) -> anyhow::Result<Vec<String>> {
+    let mut command = Command::new(&program.executable);
+    command.args(["--list", "--format=terse"]).args(choice.only_ignored.then_some("--ignored"));
+    let output = command.output()?;
     ensure!(output.status.success(), "{} cannot list its tests", program.name);
     let list = String::from_utf8(output.stdout)?;
     Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(String::from).collect())
 }
 
 /// An end-to-end or optimized test gets a process of its own, so that a long one holds up no other.
-fn jobs_of(program: &Program, tests: Vec<String>) -> Vec<Job> {
+fn jobs_of(program: &Program, tests: Vec<String>, choice: &Choice) -> Vec<Job> {
     let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for test in tests {
         let name = format!("{}::{test}", program.part);
@@ -65,12 +67,13 @@ fn jobs_of(program: &Program, tests: Vec<String>) -> Vec<Job> {
     let job = |(name, tests)| {
         // The output of a test that passes says whether it was skipped.
         let command = [&program.executable.to_string_lossy(), "--show-output", "--exact"];
+        let ignored = Vec::from_iter(choice.only_ignored.then(|| "--ignored".to_owned()));
         Job {
             name,
             program: program.name.clone(),
             lane: if is_deterministic { Lane::Background } else { Lane::RealTime },
             folder: program.folder.clone(),
-            command: [command.map(String::from).to_vec(), tests].concat(),
+            command: [command.map(String::from).to_vec(), ignored, tests].concat(),
         }
     };
     groups.into_iter().map(job).collect()
@@ -78,8 +81,7 @@ fn jobs_of(program: &Program, tests: Vec<String>) -> Vec<Job> {
 
 /// Builds what the choice needs, and returns its jobs.
 fn prepare(choice: &Choice, builder: &mut Builder) -> anyhow::Result<Vec<Job>> {
-    // These use the build of all crates.
-    let part = choice.part.as_deref().filter(|part| !["lints", "docs", "seeds"].contains(part));
+    let part = choice.only_part();
     let (mut jobs, mut names) = (Vec::new(), Vec::new());
     let (mut needs_binary, mut needs_release) = (false, false);
     for script in SCRIPTS.iter().filter(|script| choice.takes_script(script)) {
@@ -93,7 +95,7 @@ fn prepare(choice: &Choice, builder: &mut Builder) -> anyhow::Result<Vec<Job>> {
         });
     }
     for program in builder.programs(part)? {
-        let mut tests = tests_of(&program)?;
+        let mut tests = tests_of(&program, choice)?;
         names.extend(tests.iter().map(|test| format!("{}::{test}", program.part)));
         tests.retain(|test| choice.takes_test(&program.part, test, program.kind));
         if program.kind == Kind::EndToEnd && !tests.is_empty() {
@@ -102,11 +104,12 @@ fn prepare(choice: &Choice, builder: &mut Builder) -> anyhow::Result<Vec<Job>> {
                 tests.iter().any(|test| format!("{}::{test}", program.part).starts_with(start))
             });
         }
-        jobs.extend(jobs_of(&program, tests));
+        jobs.extend(jobs_of(&program, tests, choice));
     }
-    if part.is_none() {
+    if part.is_none() && !choice.only_ignored {
         parts::check_lists(&names)?;
     }
+    choice.check_prefixes(&names)?;
     ensure!(!jobs.is_empty() || choice.takes_optimized(), NO_SUCH_TEST);
     if needs_binary && std::env::var_os("NACRE_BIN").is_none() {
         builder.binary()?;
@@ -122,15 +125,14 @@ fn prepare(choice: &Choice, builder: &mut Builder) -> anyhow::Result<Vec<Job>> {
 /// Like [`prepare`], for the optimized build, which can run while the end-to-end tests wait.
 fn prepare_optimized(choice: &Choice, builder: &Builder) -> anyhow::Result<Vec<Job>> {
     let mut jobs = Vec::new();
-    if choice.takes_optimized() || choice.part.as_deref() == Some(SWEEP) {
+    if choice.takes_optimized() {
         // The simulator's tests are the longest, so they start first.
         for program in builder.optimized()?.iter().rev() {
-            let mut tests = tests_of(program)?;
+            let mut tests = tests_of(program, choice)?;
             tests.retain(|test| choice.takes_test(&program.part, test, program.kind));
-            jobs.extend(jobs_of(program, tests));
+            jobs.extend(jobs_of(program, tests, choice));
         }
     }
-    ensure!(!jobs.is_empty() || !choice.takes_optimized(), NO_SUCH_TEST);
     Ok(jobs)
 }
 
@@ -172,7 +174,14 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     let began = Instant::now();
     let mut builder = Builder::new()?;
     let choice = Choice::parse(words)?;
-    let jobs = prepare(&choice, &mut builder)?;
+    let mut jobs = prepare(&choice, &mut builder)?;
+    if choice.only_build {
+        jobs.extend(prepare_optimized(&choice, &builder)?);
+        let programs = BTreeSet::from_iter(jobs.iter().map(|job| job.command[0].as_str()));
+        programs.iter().filter(|path| **path != "sh").for_each(|path| println!("{path}"));
+        return Ok(ExitCode::SUCCESS);
+    }
+
     let built = began.elapsed().as_secs();
     let (jobs, total) = (Mutex::new(jobs), Mutex::new(Tally::default()));
     let next = |lane: Lane| {
@@ -193,7 +202,8 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     };
     std::thread::scope(|scope| {
         let start = |lane, count| (0..count).for_each(|_| drop(scope.spawn(move || work(lane))));
-        start(Lane::RealTime, REAL_TIME_JOBS);
+        // Several of the ignored tests measure pauses, and need the machine for themselves.
+        start(Lane::RealTime, if choice.only_ignored { 1 } else { REAL_TIME_JOBS });
         match prepare_optimized(&choice, &builder) {
             Ok(optimized) => jobs.lock().expect("no worker panics").extend(optimized),
             Err(error) => return count("the optimized tests", Err(error)),
@@ -201,6 +211,7 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
         start(Lane::Background, std::thread::available_parallelism().map_or(2, usize::from));
     });
     let total = total.into_inner().expect("no worker panics");
+    ensure!(!total.is_empty(), NO_SUCH_TEST);
     println!();
     total.skipped.iter().for_each(|name| println!("skipped {name}"));
     total.causes.iter().for_each(|cause| println!("\n{cause}\n"));

@@ -45,9 +45,9 @@ impl Tally {
                 tally.passed += passed.unwrap_or(0);
                 has_result = true;
             } else if let Some((test, result)) = result {
-                if let Some(reason) = result.strip_prefix("ignored") {
-                    let reason = reason.strip_prefix(", ").unwrap_or("ignored");
-                    tally.skipped.push(format!("{program}: {test}: {reason}"));
+                if result.starts_with("ignored") {
+                    // The word stays, because the gate tells these from tests that lack something.
+                    tally.skipped.push(format!("{program}: {test}: {result}"));
                 } else if result.starts_with("FAILED") {
                     tally.failed.push(format!("{program}: {test}"));
                     tally.causes.extend(cause(test, output));
@@ -117,7 +117,10 @@ mod tests {
         assert_eq!(tally.to_string(), "1 passed, 1 failed, 2 skipped");
         assert_eq!(tally.failed, ["p: breaks"]);
         assert_eq!(tally.causes, ["breaks:\nskipped: one of its parts"]);
-        assert_eq!(tally.skipped, ["p: long: takes minutes", "p: mounts: only root can mount"]);
+        assert_eq!(
+            tally.skipped,
+            ["p: long: ignored, takes minutes", "p: mounts: only root can mount"]
+        );
     }
 
     #[test]
