@@ -3,12 +3,15 @@
 #   ./x up [OPTION...]   a running cluster on this machine, with an image, a mount, S3 and the dashboard
 #   ./x down             stops it (the data stays; `./x up` resumes it)
 #   ./x test             lints, unit tests, a few simulator seeds and end-to-end tests of every interface
-#   ./x test --slow      the rest of CI: the last release, mutants, sweeps and drills
-#   ./x test NAME[::TEST]   one part, or its tests whose names begin with TEST; `--list` names the parts
+#   ./x test --slow      all other tests of the crates and end-to-end programs, with mutants and drills
+#   ./x test NAME[::TEST]...   these parts, or their tests whose names begin with TEST; `--list` names the parts.
+#                        `--ignored` runs their ignored tests instead, and `--build` only builds them
 #   ./x check            only the lints
-#   ./x suites [NAME...] the long suites; `--list` names them
+#   ./x suites [NAME...] the long suites, on the working tree; `--list` names them
+#   ./x release [NAME...]   the gate: every suite that this commit has not passed yet; `--help` has its options
 #   ./x build            the release binary
-#   ./x package          a tarball and the Debian packages of it, or of $NACRE_BIN; prints their paths last
+#   ./x package          a tarball and the Debian packages of it, or of $NACRE_BIN, each with a checksum file;
+#                        prints their paths last
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")"
 
@@ -21,103 +24,21 @@ DEV_DIR="${NACRE_DEV_DIR:-${XDG_STATE_HOME:-$HOME/.local/state}/nacre/dev}"
 BUILD_PACKAGES=(build-essential pkg-config protobuf-compiler libclang-dev clang)
 UP_PACKAGES=(libnbd-bin qemu-utils)
 DEB_PACKAGES=(binutils dpkg-dev git)
-LINT_PACKAGES=(git node-typescript pycodestyle pyflakes3 shellcheck)
+LINT_PACKAGES=(git mypy node-typescript pycodestyle pyflakes3 shellcheck)
 TEST_PACKAGES=(acl attr ceph-base cryptsetup-bin curl fio git libnbd-bin openssl qemu-utils fuse3 e2fsprogs xfsprogs btrfs-progs mount
-    fdisk iproute2 libisal2 nftables python3 python3-boto3 python3-libnbd rclone restic rsync s3cmd sqlite3
+    fdisk iproute2 libisal2 nftables prometheus python3 python3-boto3 python3-libnbd rclone restic rsync s3cmd sqlite3
     libcephfs-dev librbd-dev python3-cephfs python3-rbd qemu-block-extra)
 OPTIONAL_TEST_PACKAGES=(awscli chromium chromium-driver python3-selenium)
 
 # The memory of one compiler process at its peak, and disk space in GB.
 JOB_MB=1500 UP_GB=5 TEST_GB=20 CLUSTER_GB=5
-# CPU seconds on an AMD EPYC, on which the loop in `duration` takes LOOP_MS.
-LOOP_MS=125 ROCKSDB_SECONDS=125 BINARY_SECONDS=1100 RELEASE_ROCKSDB_SECONDS=420 RELEASE_SECONDS=2150
+# CPU seconds on an AMD EPYC, on which the compilation in `duration` takes PROBE_MS.
+PROBE_MS=230 ROCKSDB_SECONDS=125 BINARY_SECONDS=1240 RELEASE_ROCKSDB_SECONDS=420 RELEASE_SECONDS=2150
 STATIC_SECONDS=200 TEST_SECONDS=1150 SLOW_TEST_SECONDS=4450
 
-say() { printf '\033[1m==> %s\033[0m\n' "$*" >&2; }
-die() { printf 'x: %s\n' "$*" >&2; exit 1; }
+# shellcheck source=xtask/packages
+. xtask/packages
 refuse() { printf 'x: %s\n' "$*" >&2; exit 2; }
-
-has() { PATH=$PATH:/usr/sbin:/sbin command -v "$1" >/dev/null; }
-
-# Whether what a Debian package provides is on this machine, however it got there.
-provided() {
-    case $1 in
-        build-essential) has cc && has c++ && has make ;;
-        protobuf-compiler) has protoc ;;
-        libclang-dev) compgen -G "${LIBCLANG_PATH:-/usr/lib*}/libclang.so*" >/dev/null ;;
-        # It only saves time.
-        clang) has clang++ || ! has apt-get ;;
-        libnbd-bin) has nbdinfo && has nbdcopy ;;
-        qemu-utils) has qemu-img ;;
-        acl) has setfacl ;;
-        attr) has setfattr ;;
-        ceph-base) has crushtool ;;
-        chromium-driver) has chromedriver ;;
-        cryptsetup-bin) has cryptsetup ;;
-        fdisk) has sfdisk ;;
-        fuse3) has fusermount3 ;;
-        e2fsprogs) has mkfs.ext4 ;;
-        xfsprogs) has mkfs.xfs ;;
-        btrfs-progs) has mkfs.btrfs ;;
-        mount) has mount && has losetup ;;
-        iproute2) has ip ;;
-        node-typescript) has tsc ;;
-        nftables) has nft ;;
-        python3-libnbd) /usr/bin/python3 -c 'import nbd' 2>/dev/null ;;
-        # The tests of the manual run with only /usr/bin in their PATH.
-        awscli) [ -x /usr/bin/aws ] ;;
-        python3-*) /usr/bin/python3 -c "import ${1#python3-}" 2>/dev/null ;;
-        *) has "$1" ;;
-    esac || dpkg-query -W -f '${Status}' "$1" 2>/dev/null | grep -q 'install ok installed'
-}
-
-# Installs the Debian packages that are missing, and says which.
-need() {
-    local missing=() package
-    for package in "$@"; do
-        provided "$package" || missing+=("$package")
-    done
-    [ ${#missing[@]} -gt 0 ] || return 0
-    command -v apt-get >/dev/null || die "please install: ${missing[*]} (this script knows only Debian's and Ubuntu's apt-get)"
-    local root=()
-    if [ "$(id -u)" != 0 ]; then
-        command -v sudo >/dev/null || die "please install as root: apt-get install ${missing[*]}"
-        root=(sudo)
-    fi
-    say "installing ${missing[*]}"
-    "${root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "${missing[@]}" >&2 && return 0
-    "${root[@]}" apt-get update -q >&2
-    "${root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "${missing[@]}" >&2
-}
-
-# Like `need`, for packages that some distributions do not have. Their tests say that they are skipped.
-want() {
-    local available=() package
-    for package in "$@"; do
-        provided "$package" && continue
-        if has apt-cache && [[ $(LC_ALL=C apt-cache policy "$package") == *"Candidate: "[0-9]* ]]; then
-            available+=("$package")
-        else
-            say "there is no package $package: the tests that use it are skipped"
-        fi
-    done
-    need "${available[@]}"
-}
-
-# Like `need`, for a server that the tests start themselves. Debian would start it on all interfaces.
-need_server() {
-    provided "$1" && return
-    if ! has apt-get || ! has systemctl; then
-        need "$1"
-        return
-    fi
-    local root=()
-    [ "$(id -u)" = 0 ] || root=(sudo)
-    "${root[@]}" systemctl --quiet mask "$1" || die "please install as root: apt-get install $1"
-    need "$1"
-    "${root[@]}" systemctl --quiet unmask "$1"
-    "${root[@]}" systemctl --quiet disable "$1"
-}
 
 # need_disk GB WHAT FOLDER VARIABLE. What several calls need on one file system adds up.
 declare -A needed_gb
@@ -153,14 +74,23 @@ need_machine() {
     export CARGO_BUILD_JOBS=${CARGO_BUILD_JOBS:-$((memory / JOB_MB < $(nproc) ? memory / JOB_MB : $(nproc)))}
 }
 
-# Prints how long work of this many CPU seconds on that EPYC takes here. A short loop measures the CPU.
+# Prints how long work of this many CPU seconds on that EPYC takes here. The compiler itself measures the CPU, because
+# other programs gain more from a newer one than it does. It runs once on each core, because cores may share their units.
 duration() {
-    local LC_ALL=C TIMEFORMAT=%3U loop cores=$CARGO_BUILD_JOBS
-    loop=$(for _ in 1 2 3 4 5; do time for ((loop = 0; loop < 50000; loop++)); do :; done; done 2>&1 | sort | sed -n 1p)
-    loop=$((10#${loop//[.,]/}))
+    local LC_ALL=C TIMEFORMAT=%3U probe cores=$CARGO_BUILD_JOBS
+    local source='pub fn f(m: &mut std::collections::BTreeMap<u64, String>) { m.insert(1, String::new()); m.remove(&2); }'
     # Crates wait for each other, so further cores add little.
     [[ $cores =~ ^[1-4]$ ]] || cores=4
-    echo "about $(($1 * loop / LOOP_MS / cores / 60 + 1)) minutes"
+    probe=$({
+        time {
+            for _ in $(seq "$cores"); do
+                for _ in 1 2 3; do rustc -O --crate-type lib --emit obj=- - <<<"$source" &>/dev/null || true; done &
+            done
+            wait
+        }
+    } 2>&1)
+    probe=$((10#${probe//[.,]/} / cores / 3))
+    echo "about $(($1 * probe / PROBE_MS / cores / 60 + 1)) minutes"
 }
 
 # Prints the CPU seconds that remain for the binary of a profile, or 0 if only changes need compiling.
@@ -291,6 +221,15 @@ down() {
     "$NACRE" dev down --dir "$DEV_DIR"
 }
 
+# Reads paths and prints them again. `sha256sum -c FILE.sha256` then verifies a download of each.
+write_checksums() {
+    local path
+    while IFS= read -r path; do
+        (cd "${path%/*}" && sha256sum "${path##*/}") >"$path.sha256"
+        printf '%s\n' "$path"
+    done
+}
+
 package() {
     local static=${NACRE_BIN:-} library
     [[ -e .git || (${DEBFULLNAME:-} && ${DEBEMAIL:-}) ]] ||
@@ -306,11 +245,11 @@ package() {
     if [[ -n ${NACRE_BIN:-} && $(readelf --program-headers "$static" 2>&1) == *INTERP* ]]; then
         say "there is no tarball, because $NACRE_BIN needs shared libraries"
     else
-        deploy/tarball/build "$static" "$CARGO_TARGET_DIR/tarball"
+        deploy/tarball/build "$static" "$CARGO_TARGET_DIR/tarball" | write_checksums
     fi
     library=$(dirname "${NACRE_BIN:-$RELEASE}")/libnacre_libceph.so
     [ -f "$library" ] || { say "there is no package of Ceph's libraries, because $library is missing"; library=; }
-    deploy/debian/build "${NACRE_BIN:-$RELEASE}" "$CARGO_TARGET_DIR/debian" ${library:+"$library"}
+    deploy/debian/build "${NACRE_BIN:-$RELEASE}" "$CARGO_TARGET_DIR/debian" ${library:+"$library"} | write_checksums
 }
 
 # The names that `./x test` takes: crates, end-to-end programs and the commands in xtask/src/test_run/parts.rs.
@@ -318,7 +257,7 @@ parts() {
     {
         sed -n 's/^name = "\(nacre-\(.*\)\|\(nacre\)\)"$/\2\3/p' Cargo.lock
         dirname tests/*/main.rs | cut -d/ -f2
-        printf '%s\n' docs lints seeds semver sweep
+        printf '%s\n' crates docs end-to-end gate lints seeds semver short-sweep sweep
     } | sort -u
 }
 
@@ -328,11 +267,11 @@ run_tests() {
         case $argument in
             --list) parts; return ;;
             --slow) seconds=$SLOW_TEST_SECONDS ;;
+            --build | --ignored) ;;
             *)
                 parts | grep -xF -- "${argument%%::*}" >/dev/null ||
                     refuse "no part of the tests is called '${argument%%::*}': './x test --list' names them"
-                [ -z "$name" ] || refuse "'./x test' takes one name, and got '$name' and '$argument'"
-                name=${argument%%::*}
+                name+=${argument%%::*}
                 ;;
         esac
     done
@@ -340,7 +279,6 @@ run_tests() {
     need "${BUILD_PACKAGES[@]}" "${LINT_PACKAGES[@]}"
     if [ "$name" != lints ]; then
         need "${TEST_PACKAGES[@]}"
-        need_server prometheus
         want "${OPTIONAL_TEST_PACKAGES[@]}"
     fi
     xtask/own-target
@@ -352,29 +290,22 @@ run_tests() {
     "$CARGO_TARGET_DIR/debug/nacre-xtask" test "$@"
 }
 
-suites() {
-    [ "${1:-}" != --list ] || exec tests/suites --list
-    local name
-    for name in "$@"; do
-        [[ $'\n'$(tests/suites --list) == *$'\n'"$name"* ]] ||
-            refuse "no suite is called '$name': './x suites --list' names them"
-    done
-    build release "${TEST_PACKAGES[@]}"
-    need_server prometheus
-    need_server prometheus-node-exporter
-    want "${OPTIONAL_TEST_PACKAGES[@]}" ceph-grafana-dashboards lintian mmdebstrap
-    PATH=$(dirname "$RELEASE"):$PATH tests/suites "$@"
+# gate release|suites ARGUMENT...
+gate() {
+    need git python3
+    /usr/bin/python3 -c 'import tomllib' 2>/dev/null || need python3-tomli
+    exec tests/gate/run "$@"
 }
 
 usage() { sed -n '2,/^[^#]/s/^# \{0,1\}//p' x; }
 
 command=${1:-help}
 [ $# = 0 ] || shift
+[[ $command != release && $command != suites ]] || gate "$command" "$@"
 case " $command $* " in *" help "* | *" --help "* | *" -h "*) usage; exit ;; esac
 case $command in
     up) up "$@" ;;
     test) run_tests "$@" ;;
-    suites) suites "$@" ;;
     down | build | package | check)
         [ $# = 0 ] || refuse "'./x $command' takes no argument, and got '$1'"
         case $command in

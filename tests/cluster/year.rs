@@ -1,4 +1,4 @@
-//! A short run of the first-year drill in `tests/year`. `./x suites year` runs twenty seeds.
+//! A short run of the first-year drill in `tests/year`. `./x suites year` runs every event.
 
 use anyhow::ensure;
 use nacre_tests::node::is_root;

@@ -182,7 +182,7 @@ fn a_caller_stalled_in_execve_causes_no_hang() -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes a CPU from all other programs: run `./x suites long-end-to-end`"]
+#[ignore = "takes a CPU from all other programs: run `./x suites long-files`"]
 fn starved_callers_cause_no_stale_name_and_no_hang() -> Result<()> {
     with_files(|cluster| {
         let (one, two) = (&Mounted::new(cluster, "one")?, &Mounted::new(cluster, "two")?);

@@ -1,0 +1,232 @@
+"""The commands `./x release` and `./x suites`: which steps run, and the verdict."""
+
+import argparse
+import datetime
+import os
+import signal
+import sys
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+
+import record
+from catalog import CACHE, ROOT, BadInput, Catalog, Lane, Step, load
+from machine import Machine, Run, log_of, say
+from record import RECORD, Outcome, Result
+from sources import Sources
+
+# These would make a suite test another binary, or only a part of its cases.
+NARROWING = ("NACRE_", "FOCUS", "ERASURE", "KEEP", "TEST_SECONDS", "PYTEST_", "ROCKSDB_",
+             "RUSTFLAGS", "CARGO_PROFILE_")
+# The states of a step, besides its outcome on the present sources.
+NOT_RUN, STALE, IMPOSSIBLE = "not run", "stale", "impossible"
+PROVEN = (Outcome.PASSED.value, IMPOSSIBLE)
+
+
+class Gate:
+    """The results of all steps, and whether each is about the sources of this checkout."""
+
+    def __init__(self, catalog: Catalog) -> None:
+        self.catalog = catalog
+        self.sources = Sources(catalog)
+        self.writing = threading.Lock()
+        self.results: dict[str, Result] = {}
+        # A copy outside the checkout lets a fresh clone on this machine resume, although the
+        # record of the killed run was never committed.
+        self.copy = CACHE / "gate-record.txt"
+        self.read()
+
+    def read(self) -> None:
+        recorded = record.read(ROOT / RECORD)
+        self.results = {step.name: recorded[step.name]
+                        for step in self.catalog.steps if step.name in recorded}
+
+    def adopt_copy(self) -> None:
+        """Take over this machine's results for these sources, where the record has none."""
+        self.read()
+        copied = record.read(self.copy)
+        for step in self.catalog.steps:
+            result = copied.get(step.name)
+            if result and result.sources == self.sources.hash_of(step) and self.is_due(step):
+                self.results[step.name] = result
+        record.write(ROOT / RECORD, self.results)
+
+    def state(self, step: Step) -> str:
+        result = self.results.get(step.name)
+        if not result:
+            return NOT_RUN
+        if result.sources != self.sources.hash_of(step):
+            return STALE
+        if result.outcome is Outcome.SKIPPED and step.impossible:
+            return IMPOSSIBLE
+        return result.outcome.value
+
+    def is_due(self, step: Step) -> bool:
+        """A failure stands until its sources change, so that a flaky test cannot pass by luck."""
+        return self.state(step) not in (Outcome.PASSED.value, Outcome.FAILED.value)
+
+    def keep(self, step: Step, run: Run, reason: str) -> None:
+        now = Sources(load())
+        if now.hash_of(step) != self.sources.hash_of(step):
+            changed = ", ".join(now.uncommitted[:5]) or f"the commit is now {now.commit}"
+            raise BadInput(f"the sources changed while {step.name} ran ({changed}), so its result"
+                           " is not recorded. Edit in another checkout while the gate runs")
+
+        notes = [run.note, reason and f"run again after a failure, because: {reason}"]
+        result = Result(run.outcome, self.sources.hash_of(step), self.sources.commit,
+                        datetime.date.today().isoformat(), run.seconds,
+                        "; ".join(filter(None, notes)))
+        with self.writing:
+            self.results[step.name] = result
+            record.write(self.copy, self.results)
+            record.write(ROOT / RECORD, self.results)
+
+    def report(self, named: list[Step]) -> bool:
+        """Print the named steps and all bad results, and return whether the commit is proven."""
+        seconds: Counter[bool] = Counter()
+        for step in self.catalog.steps:
+            state, result = self.state(step), self.results.get(step.name)
+            is_current = state not in (NOT_RUN, STALE)
+            if result and is_current:
+                seconds[step.lane is Lane.BACKGROUND] += result.seconds
+                note = step.impossible if state == IMPOSSIBLE else result.note
+                if step in named or state != Outcome.PASSED.value:
+                    say(_line(step, state, result.seconds, note))
+            elif step in named:
+                last = f": it last ran on {result.commit}" if result else ""
+                say(f"{state:<10} {step.name}{last}")
+
+        counts = Counter(map(self.state, self.catalog.steps))
+        is_proven = set(counts) <= set(PROVEN)
+        say(f"\n{', '.join(f'{count} {state}' for state, count in counts.most_common())}."
+            f" These took {seconds[False] / 3600:.1f} hours, and {seconds[True] / 3600:.1f} in the"
+            " background.")
+        if self.sources.uncommitted:
+            say(f"Not committed: {', '.join(self.sources.uncommitted[:5])}")
+        is_proven &= not self.sources.uncommitted
+        say(f"Commit {self.sources.commit} {'passes' if is_proven else 'does not pass'} the gate.")
+        return is_proven
+
+
+def _line(step: Step, state: str, seconds: int, note: str) -> str:
+    log = log_of(step.name)
+    details = [note, f"see {log}" * (state == Outcome.FAILED.value and log.exists())]
+    return ": ".join(filter(None, [f"{state:<10} {step.name} ({seconds} s)", *details]))
+
+
+def run_steps(machine: Machine, steps: list[Step], minutes: int | None,
+              keep: Callable[[Step, Run], None]) -> None:
+    """Run the foreground and background lanes side by side, and then what must run alone."""
+    deadline = time.monotonic() + 60 * minutes if minutes else float("inf")
+    queues = {lane: [step for step in steps if step.lane is lane] for lane in Lane}
+
+    def work(lane: Lane) -> None:
+        try:
+            while queues[lane] and time.monotonic() < deadline:
+                step = queues[lane].pop(0)
+                run = machine.run(step, lane)
+                if run.is_timeout and lane is Lane.BACKGROUND:
+                    # The other lane may have had all the CPU, so this is no result yet.
+                    queues[Lane.ALONE].append(step)
+                    continue
+                keep(step, run)
+                say(_line(step, run.outcome.value, run.seconds, run.note))
+        except BaseException:
+            for queue in queues.values():
+                queue.clear()
+            raise
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(work, [Lane.FOREGROUND, Lane.BACKGROUND]))
+    work(Lane.ALONE)
+
+
+def release(catalog: Catalog, options: argparse.Namespace) -> bool:
+    named = catalog.select(options.names)
+    gate = Gate(catalog)
+    if options.status:
+        return gate.report(named)
+
+    if gate.sources.uncommitted:
+        # Some suites install the last commit, and would not test these.
+        raise BadInput(f"the gate tests a commit: commit or remove the changes in"
+                       f" {', '.join(gate.sources.uncommitted[:5])}, or use './x suites'")
+    environment = {name: value for name, value in os.environ.items()
+                   if not name.startswith(NARROWING)}
+    machine = Machine(catalog, environment)
+    gate.adopt_copy()
+
+    if options.again is None:
+        steps = list(filter(gate.is_due, named))
+    else:
+        steps = [step for step in named if gate.state(step) == Outcome.FAILED.value]
+        if not (steps and options.names and options.again.strip()):
+            raise BadInput("--again takes the reason, and then the name of a step that has failed")
+    run_steps(machine, steps, options.minutes,
+              lambda step, run: gate.keep(step, run, options.again or ""))
+
+    say("")
+    return gate.report(named if options.names else [])
+
+
+def suites(catalog: Catalog, options: argparse.Namespace) -> bool:
+    steps = catalog.select(options.names)
+    runs: list[tuple[Step, Run]] = []
+    machine = Machine(catalog, dict(os.environ))
+    run_steps(machine, steps, None, lambda step, run: runs.append((step, run)))
+
+    say("")
+    for step, run in runs:
+        say(_line(step, run.outcome.value, run.seconds, run.note))
+    counts = Counter(run.outcome for _, run in runs)
+    say("\n" + ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in Outcome))
+    return counts[Outcome.PASSED] == len(steps)
+
+
+def _minutes(text: str) -> int:
+    if not (text.isdecimal() and int(text)):
+        raise argparse.ArgumentTypeError(f"'{text}' is not a positive number of minutes")
+    return int(text)
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog="./x")
+    commands = parser.add_subparsers(required=True)
+    gate = commands.add_parser("release", description=(
+        f"Run the suites that have no result for this commit's sources, and write {RECORD}."
+        " The exit status is 0 only if every suite has passed, also when you name some."))
+    plain = commands.add_parser("suites", description=(
+        "Run suites on the working tree, and record nothing. NACRE_BIN names another binary."))
+
+    for command, function in (gate, release), (plain, suites):
+        command.set_defaults(function=function)
+        command.add_argument("names", nargs="*", metavar="NAME",
+                             help="only the steps whose names begin with NAME")
+    plain.add_argument("--list", action="store_true", help="show each step with its command")
+    mode = gate.add_mutually_exclusive_group().add_argument
+    mode("--list", action="store_true", help="show each step with its command")
+    mode("--status", action="store_true", help="run nothing, and judge the record")
+    mode("--minutes", type=_minutes, metavar="M", help="start no step after M minutes")
+    mode("--again", metavar="REASON",
+         help="run a failed step again after a fault of the machine; the record keeps the reason")
+    return parser
+
+
+def main(arguments: list[str]) -> int:
+    options = _parser().parse_args(arguments)
+    # An interrupt ends this process at once. Its steps then clean up by themselves, and none of
+    # them is recorded as failed.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    try:
+        catalog = load()
+        if not options.list:
+            return 0 if options.function(catalog, options) else 1
+        for step in catalog.select(options.names):
+            say(f"{step.name:<32} {' '.join(step.run.split())}" + "  # soak" * step.soak)
+        return 0
+    except BadInput as error:
+        print(f"x: {error}", file=sys.stderr)
+        return 2

@@ -1,0 +1,178 @@
+"""Gets what a step needs on this machine, runs the step, and judges its output."""
+
+import fcntl
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import threading
+import time
+from contextlib import suppress
+from dataclasses import dataclass
+from glob import glob
+from pathlib import Path
+from string import Template
+
+from catalog import CACHE, ROOT, TARGET, Catalog, Lane, Need, Step
+from record import Outcome
+
+LOGS = TARGET / "suites"
+# How long a step that is ended has to stop its clusters and to unmount.
+CLEANUP_SECONDS = 60
+# The statuses of `timeout` at its limit, and if it had to kill.
+TIMED_OUT = (124, -signal.SIGKILL)
+# The ways in which our harnesses, `./x test` and Python's unittest report a skipped test.
+SKIP = re.compile(r"^(?:skipped|SKIPPED)[: ].*|^.* \.\.\. skipped .*", re.MULTILINE)
+RUST_PASSES = re.compile(r"^test result: \w+\. (\d+) passed", re.MULTILINE)
+
+Environment = dict[str, str]
+
+
+class Lacking(Exception):
+    """The machine lacks something that a step needs, and cannot get it."""
+
+
+@dataclass(frozen=True)
+class Run:
+    outcome: Outcome
+    seconds: int = 0
+    note: str = ""
+    is_timeout: bool = False
+
+
+def say(text: str) -> None:
+    # One write, because both lanes report here.
+    sys.stdout.write(f"{text}\n")
+    sys.stdout.flush()
+
+
+def log_of(name: str) -> Path:
+    return LOGS / f"{name}.log"
+
+
+def judge(step: Step, status: int, output: str) -> tuple[Outcome, str]:
+    """A status of 0 is not enough: the step must have run its tests."""
+    if status:
+        return Outcome.FAILED, f"exit status {status}"
+
+    for line in SKIP.findall(output):
+        if not any(text in line for text in step.may_skip):
+            return Outcome.SKIPPED, line[:160]
+
+    passes = RUST_PASSES.findall(output)
+    if passes and not any(map(int, passes)):
+        return Outcome.FAILED, "its filter matches no test"
+    return Outcome.PASSED, ""
+
+
+class Machine:
+    """Only one exists on a machine at a time, because suites use fixed ports and paths."""
+
+    def __init__(self, catalog: Catalog, environment: Environment) -> None:
+        self.catalog = catalog
+        self.environment = environment | {
+            "AWS_EC2_METADATA_DISABLED": "true", "CARGO_TARGET_DIR": str(TARGET),
+            "PYTHONDONTWRITEBYTECODE": "1", "TOOLS": str(CACHE / "tools"),
+            "PATH": f"{environment['PATH']}:/usr/sbin:/sbin"}
+        # By need: why it could not be had, or nothing if it is there.
+        self.provided: dict[str, str] = {}
+        self.providing = threading.Lock()
+
+        LOGS.mkdir(parents=True, exist_ok=True)
+        (CACHE / "tools").mkdir(parents=True, exist_ok=True)
+        self.lock = open(CACHE / "gate.lock", "w")
+        try:
+            fcntl.flock(self.lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            say("waiting for another run of the suites on this machine to end")
+            fcntl.flock(self.lock, fcntl.LOCK_EX)
+
+    def _shell(self, command: str, log: Path, environment: Environment, minutes: int = 0) -> int:
+        """Run a command in its own process group, which ends when this process dies.
+
+        `timeout` gets SIGTERM at our death, and passes it to the group. It keeps the lock until
+        the command has cleaned up, so that a resumed gate does not meet the old step. The command
+        does not get the lock, because a daemon that it leaks would never release it.
+        """
+        lock = self.lock.fileno()
+        script = f"exec {lock}>&-; trap 'exit 143' TERM; set -eo pipefail\n{command}"
+        with open(log, "w") as output:
+            process = subprocess.Popen(
+                ["setpriv", "--pdeathsig=TERM", "timeout", f"--kill-after={CLEANUP_SECONDS}",
+                 f"{minutes}m", "bash", "-c", script],
+                cwd=ROOT, env=environment, pass_fds=[lock], stdin=subprocess.DEVNULL,
+                stdout=output, stderr=output)
+        status = process.wait()
+        with suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        return status
+
+    def _install(self, name: str, packages: list[str]) -> None:
+        log = log_of(f"packages-{name}")
+        command = shlex.join(["xtask/packages", *packages])
+        if packages and self._shell(command, log, self.environment):
+            raise Lacking(f"needs the Debian packages {' '.join(packages)}")
+
+    def _provide(self, name: str, need: Need, environment: Environment) -> None:
+        log = log_of(f"need-{name}")
+        self._install(name, need.packages)
+        if need.check and not self._shell(need.check, log, environment):
+            return
+
+        if need.get:
+            say(f"getting {need.about}")
+            command = f"{need.get}\n{need.check}"
+            if not self._shell(command, log, environment):
+                return
+            say(f"that failed: see {log}")
+        raise Lacking(f"needs {need.about}")
+
+    def prepare(self, step: Step) -> Environment:
+        """Install and build what a step needs, and return the step's environment."""
+        environment = dict(self.environment)
+        for name in self.catalog.needs_of(step.needs):
+            need = self.catalog.needs[name]
+            for variable, value in need.variables.items():
+                environment.setdefault(variable, Template(value).safe_substitute(environment))
+
+            # The lock keeps two builds, or two runs of apt, apart. It is not taken for a need
+            # that is known, so that one lane does not wait for the other's build.
+            if name not in self.provided:
+                with self.providing:
+                    try:
+                        self._provide(name, need, environment)
+                        self.provided[name] = ""
+                    except Lacking as lack:
+                        self.provided[name] = str(lack)
+            if self.provided[name]:
+                raise Lacking(self.provided[name])
+
+            if need.path:
+                pattern = Template(need.path).safe_substitute(environment)
+                environment["PATH"] = ":".join([*glob(pattern), environment["PATH"]])
+
+        if step.packages:
+            with self.providing:
+                self._install(step.name, step.packages)
+        return environment
+
+    def run(self, step: Step, lane: Lane) -> Run:
+        try:
+            environment = self.prepare(step)
+        except Lacking as lack:
+            return Run(Outcome.SKIPPED, note=str(lack))
+
+        log = log_of(step.name)
+        say(f"running {step.name}, log: {log}")
+        priority = "renice -n 19 -p $$ >/dev/null\n" if lane is Lane.BACKGROUND else ""
+        began = time.monotonic()
+        status = self._shell(priority + step.run, log, environment, step.limit_minutes)
+        seconds = round(time.monotonic() - began)
+
+        if status in TIMED_OUT and seconds >= step.limit_minutes * 60:
+            note = f"it took more than {step.limit_minutes} minutes"
+            return Run(Outcome.FAILED, seconds, note, is_timeout=True)
+        outcome, note = judge(step, status, log.read_text(errors="replace"))
+        return Run(outcome, seconds, note)
