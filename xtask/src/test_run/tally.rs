@@ -62,6 +62,10 @@ impl Tally {
                 returned_early += 1;
             }
         }
+        if !has_result {
+            let reasons = output.lines().filter_map(reason_to_skip);
+            tally.skipped.extend(reasons.map(|reason| format!("{program}: {reason}")));
+        }
         tally.passed = tally.passed.saturating_sub(returned_early);
         if !succeeded && tally.failed.is_empty() {
             tally.failed.push(program.to_owned());
@@ -127,6 +131,7 @@ mod tests {
     fn a_program_that_dies_fails_and_one_without_tests_counts_nothing() {
         assert_eq!(Tally::of("p", "running 2 tests\ntest one ... ok\n", false).failed, ["p"]);
         assert_eq!(Tally::of("sweep", "40 seeds\n", true).passed, 1);
+        assert_eq!(Tally::of("script", "skipped: no root\n", true).skipped, ["script: no root"]);
         assert!(
             Tally::of("p", "test result: ok. 0 passed; 0 failed; 0 ignored\n", true).is_empty()
         );
