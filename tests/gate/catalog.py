@@ -51,6 +51,13 @@ class Need:
     # Shell commands. Without `check`, `get` runs once in each run of the gate.
     check: str = ""
     get: str = ""
+    # Why the project's machines cannot get it. The gate then passes without the steps that need it.
+    impossible: str = ""
+
+    @property
+    def lack(self) -> str:
+        """The note in the result of a step that was skipped for this need."""
+        return f"needs {self.about}"
 
 
 @dataclass(frozen=True)
@@ -67,8 +74,6 @@ class Step:
     pure: bool = False
     # Texts of the lines by which its tests may report a skip.
     may_skip: list[str] = field(default_factory=list)
-    # Why the project's machines cannot run it. It runs wherever its needs can be met.
-    impossible: str = ""
 
     @property
     def limit_minutes(self) -> int:

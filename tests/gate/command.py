@@ -23,6 +23,11 @@ NARROWING = ("NACRE_", "FOCUS", "ERASURE", "KEEP", "TEST_SECONDS", "PYTEST_", "R
 # The states of a step, besides its outcome on the present sources.
 NOT_RUN, STALE, IMPOSSIBLE = "not run", "stale", "impossible"
 PROVEN = (Outcome.PASSED.value, IMPOSSIBLE)
+AGAIN = "run again after a failure, because"
+# A copy of each result, named by its hash. With these, a fresh clone on this machine resumes a run
+# whose record was never committed.
+COPIES = CACHE / "gate"
+COPY_DAYS = 60
 
 
 class Gate:
@@ -33,9 +38,6 @@ class Gate:
         self.sources = Sources(catalog)
         self.writing = threading.Lock()
         self.results: dict[str, Result] = {}
-        # A copy outside the checkout lets a fresh clone on this machine resume, although the
-        # record of the killed run was never committed.
-        self.copy = CACHE / "gate-record.txt"
         self.read()
 
     def read(self) -> None:
@@ -43,15 +45,29 @@ class Gate:
         self.results = {step.name: recorded[step.name]
                         for step in self.catalog.steps if step.name in recorded}
 
-    def adopt_copy(self) -> None:
-        """Take over this machine's results for these sources, where the record has none."""
+    def adopt_copies(self) -> None:
+        """Take over what this machine has seen of these sources, in any checkout."""
         self.read()
-        copied = record.read(self.copy)
+        COPIES.mkdir(exist_ok=True)
+        for path in COPIES.iterdir():
+            if time.time() - path.stat().st_mtime > COPY_DAYS * 86400:
+                path.unlink()
+
         for step in self.catalog.steps:
-            result = copied.get(step.name)
-            if result and result.sources == self.sources.hash_of(step) and self.is_due(step):
-                self.results[step.name] = result
+            copy = record.read(COPIES / self.sources.hash_of(step)).get(step.name)
+            if not copy:
+                continue
+            # A pass elsewhere does not undo a failure here, unless it came with a reason.
+            overrides = copy.outcome is Outcome.FAILED or AGAIN in copy.note
+            if self.is_due(step) or (overrides and AGAIN not in self.results[step.name].note):
+                self.results[step.name] = copy
         record.write(ROOT / RECORD, self.results)
+
+    def excuse(self, step: Step) -> str:
+        """Return why the step is impossible, if it was skipped for a need that is listed so."""
+        needs = map(self.catalog.needs.__getitem__, self.catalog.needs_of(step.needs))
+        note = self.results[step.name].note
+        return next((need.impossible for need in needs if need.lack == note), "")
 
     def state(self, step: Step) -> str:
         result = self.results.get(step.name)
@@ -59,7 +75,7 @@ class Gate:
             return NOT_RUN
         if result.sources != self.sources.hash_of(step):
             return STALE
-        if result.outcome is Outcome.SKIPPED and step.impossible:
+        if result.outcome is Outcome.SKIPPED and self.excuse(step):
             return IMPOSSIBLE
         return result.outcome.value
 
@@ -74,13 +90,13 @@ class Gate:
             raise BadInput(f"the sources changed while {step.name} ran ({changed}), so its result"
                            " is not recorded. Edit in another checkout while the gate runs")
 
-        notes = [run.note, reason and f"run again after a failure, because: {reason}"]
+        notes = [run.note, reason and f"{AGAIN}: {reason}"]
         result = Result(run.outcome, self.sources.hash_of(step), self.sources.commit,
                         datetime.date.today().isoformat(), run.seconds,
                         "; ".join(filter(None, notes)))
         with self.writing:
             self.results[step.name] = result
-            record.write(self.copy, self.results)
+            record.write(COPIES / result.sources, {step.name: result})
             record.write(ROOT / RECORD, self.results)
 
     def report(self, named: list[Step]) -> bool:
@@ -91,7 +107,7 @@ class Gate:
             is_current = state not in (NOT_RUN, STALE)
             if result and is_current:
                 seconds[step.lane is Lane.BACKGROUND] += result.seconds
-                note = step.impossible if state == IMPOSSIBLE else result.note
+                note = self.excuse(step) if state == IMPOSSIBLE else result.note
                 if step in named or state != Outcome.PASSED.value:
                     say(_line(step, state, result.seconds, note))
             elif step in named:
@@ -156,7 +172,7 @@ def release(catalog: Catalog, options: argparse.Namespace) -> bool:
     environment = {name: value for name, value in os.environ.items()
                    if not name.startswith(NARROWING)}
     machine = Machine(catalog, environment)
-    gate.adopt_copy()
+    gate.adopt_copies()
 
     if options.again is None:
         steps = list(filter(gate.is_due, named))
@@ -227,6 +243,6 @@ def main(arguments: list[str]) -> int:
         for step in catalog.select(options.names):
             say(f"{step.name:<32} {' '.join(step.run.split())}" + "  # soak" * step.soak)
         return 0
-    except BadInput as error:
+    except (BadInput, OSError) as error:
         print(f"x: {error}", file=sys.stderr)
         return 2

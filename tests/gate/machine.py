@@ -23,9 +23,10 @@ LOGS = TARGET / "suites"
 CLEANUP_SECONDS = 60
 # The statuses of `timeout` at its limit, and if it had to kill.
 TIMED_OUT = (124, -signal.SIGKILL)
-# The ways in which our harnesses, `./x test` and Python's unittest report a skipped test.
-SKIP = re.compile(r"^(?:skipped|SKIPPED)[: ].*|^.* \.\.\. skipped .*", re.MULTILINE)
-RUST_PASSES = re.compile(r"^test result: \w+\. (\d+) passed", re.MULTILINE)
+# How our scripts, `./x test`, `uniq -c` and Python's `unittest -v` report a skipped test.
+SKIP = re.compile(r"^(?: +\d+ )?(?:skipped|SKIPPED)[: ].*|^.* \.\.\. skipped .*", re.MULTILINE)
+# How Rust's test programs, unittest and our scripts count their tests.
+COUNT = re.compile(r"^(?:test result: \w+\. |Ran )?(\d+) (?:passed[,;]|tests? in )", re.MULTILINE)
 
 Environment = dict[str, str]
 
@@ -61,9 +62,9 @@ def judge(step: Step, status: int, output: str) -> tuple[Outcome, str]:
         if not any(text in line for text in step.may_skip):
             return Outcome.SKIPPED, line[:160]
 
-    passes = RUST_PASSES.findall(output)
-    if passes and not any(map(int, passes)):
-        return Outcome.FAILED, "its filter matches no test"
+    counts = COUNT.findall(output)
+    if counts and not any(map(int, counts)):
+        return Outcome.FAILED, "it ran no test"
     return Outcome.PASSED, ""
 
 
@@ -127,7 +128,7 @@ class Machine:
             if not self._shell(command, log, environment):
                 return
             say(f"that failed: see {log}")
-        raise Lacking(f"needs {need.about}")
+        raise Lacking(need.lack)
 
     def prepare(self, step: Step) -> Environment:
         """Install and build what a step needs, and return the step's environment."""

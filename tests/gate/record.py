@@ -32,7 +32,7 @@ class Result:
 
 
 def _checksum(text: str) -> str:
-    # Each line has its own, so that git can merge the results of two machines.
+    # Each line has its own, so that damage costs only the results that it touches.
     return f"{zlib.crc32(text.encode()):08x}"
 
 
@@ -56,8 +56,8 @@ def read(path: Path) -> dict[str, Result]:
             if name in results:
                 raise ValueError(f"it is the second result of {name}")
         except ValueError as error:
-            raise BadInput(f"line {number} of {path} is damaged: {error}. Restore the file from"
-                           " git, or delete that line to run its step again")
+            raise BadInput(f"line {number} of {path} is damaged: {error}. Delete that line, or"
+                           " restore the file, and run the gate again")
         results[name] = result
     return results
 

@@ -59,7 +59,9 @@ class Sources:
 
         changes = git("--no-optional-locks", "status", "--porcelain", "-z", "--no-renames",
                       "--untracked-files=all").split("\0")[:-1]
-        self.uncommitted = [line[3:] for line in changes if self._is_source(line[3:])]
+        # Git does not look at a file that is marked assume-unchanged or skip-worktree.
+        unseen = [line[2:] for line in git("ls-files", "-vz").split("\0")[:-1] if line[0] != "H"]
+        self.uncommitted = list(filter(self._is_source, [line[3:] for line in changes] + unseen))
         self.files |= dict.fromkeys(self.uncommitted, "uncommitted")
 
     def _is_source(self, path: str) -> bool:
@@ -89,7 +91,7 @@ class Sources:
 
     def hash_of(self, step: Step) -> str:
         files = self._digest_of_pure if step.pure else self._digest_of_all
-        needs = [self.catalog.needs[name] for name in self.catalog.needs_of(step.needs)]
-        # Listing a skipped step as impossible changes the verdict, but not what was tested.
-        definition = replace(step, impossible="")
-        return hashlib.sha256(repr((files, definition, needs)).encode()).hexdigest()[:16]
+        # Listing a need as impossible changes the verdict, but not what was tested.
+        needs = [replace(self.catalog.needs[name], impossible="")
+                 for name in self.catalog.needs_of(step.needs)]
+        return hashlib.sha256(repr((files, step, needs)).encode()).hexdigest()[:16]

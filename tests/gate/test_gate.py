@@ -130,6 +130,19 @@ class InRepository(unittest.TestCase):
         self.commit({"product": "right\n"})
         self.gate(0, "passes the gate")
 
+    def test_no_other_result_hides_a_failure_on_this_machine(self):
+        (self.out / "also").write_text("false")
+        self.gate(1, "failed +second")
+        (self.out / "also").write_text("")
+        self.commit({"product": "right again\n"})
+        self.gate(0, "passes the gate")
+
+        self.commit({"product": FILES["product"]})
+        self.use_machine("two")
+        self.gate(0, "passes the gate")
+        self.use_machine("one")
+        self.gate(1, "failed +second")
+
     def test_the_record_keeps_the_reason_of_a_second_attempt(self):
         (self.out / "also").write_text("false")
         self.gate(1, "failed +second")
@@ -142,7 +155,7 @@ class InRepository(unittest.TestCase):
         (self.out / "shop").unlink()
         self.gate(1, "skipped +third .*needs the tool")
         self.gate(1, "2 passed, 0 failed, 1 skipped", command="suites")
-        self.commit({catalog.TABLE: TABLE.replace('"alone"', '"alone", impossible = "no shop"')})
+        self.commit({catalog.TABLE: TABLE.replace("about =", 'impossible = "no shop", about =')})
         self.gate(0, "impossible +third .*no shop", "--status")
         (self.out / "shop").touch()
         self.gate(0, "3 passed")
@@ -162,6 +175,9 @@ class InRepository(unittest.TestCase):
         self.gate(1, "3 stale(.|\n)*Not committed: new file", "--status")
         self.gate(2, "commit or remove the changes in new file")
         (self.checkout / "new file").unlink()
+        self.git("update-index", "--assume-unchanged", "product")
+        self.gate(1, "Not committed: product", "--status")
+        self.git("update-index", "--no-assume-unchanged", "product")
 
         self.commit({"osd/nested/lib.rs": "edited"})
         self.gate(1, "stale +first(.|\n)*passed +third", "--status")
@@ -207,6 +223,9 @@ class Judging(unittest.TestCase):
                 ("test result: ok. 0 passed;\ntest result: ok. 2 passed;\n", Outcome.PASSED),
                 ("test_a (web.A) ... skipped 'no browser'\n", Outcome.SKIPPED),
                 ("skipped tests/files: mounts: only root can mount\n", Outcome.SKIPPED),
+                ("      3 skipped: no such capability\n", Outcome.SKIPPED),
+                ("Ran 0 tests in 0.000s\n", Outcome.FAILED),
+                ("0 passed, 0 failed\n", Outcome.FAILED),
                 ("2 files were skipped: both empty\n", Outcome.PASSED)]:
             self.assertEqual(machine.judge(catalog.Step("a", ""), 0, output)[0], outcome, output)
 
@@ -234,7 +253,7 @@ class OwnTable(unittest.TestCase):
                   ":!deploy/debian/build", ":!xtask/src/links.rs"]
         for path in sources.git("ls-files", *self.catalog.prose).split():
             # Tests also create files of their own that are called README.md.
-            name = re.escape(path.removeprefix("docs/") if "/" in path else f"/{path}")
+            name = re.escape(path.removeprefix("docs/") if path.count("/") > 1 else f"/{path}")
             found = subprocess.run(["git", "grep", "-nP", rf'^(?!\s*(//|#|""")).*{name}', "--",
                                     *others], cwd=catalog.ROOT, capture_output=True, text=True)
             self.assertEqual((found.returncode, found.stdout), (1, ""))
