@@ -1,4 +1,4 @@
-//! Which shards a fetch reads, and how it decodes those that it cannot.
+//! Which shards a fetch reads, and how it decodes those that it cannot. [`Slot`] has the diagram.
 
 use crate::pg::state::coding::{Fetch, Slot};
 use nacre_erasure::{Blocks, Stripe};
@@ -7,18 +7,16 @@ use std::ops::Range;
 
 impl Fetch {
     pub(super) fn new(stripe: &Stripe, rows: Range<usize>, wanted: Vec<usize>) -> Fetch {
-        let slots = vec![Slot::Untried; stripe.shards.len()];
-        let (part, (pieces, data_crcs, earlier, errors)) = (rows.clone(), Default::default());
         Fetch {
             stripe: stripe.clone(),
+            part: rows.clone(),
             rows,
             wanted,
-            pieces,
-            slots,
-            part,
-            earlier,
-            errors,
-            data_crcs,
+            pieces: Vec::new(),
+            slots: vec![Slot::Untried; stripe.shards.len()],
+            earlier: Vec::new(),
+            errors: 0,
+            data_crcs: Vec::new(),
         }
     }
 
@@ -27,6 +25,9 @@ impl Fetch {
         let mut fetches: Vec<Fetch> = Vec::new();
         for pieces in stripe.pieces(blocks).chunk_by(|a, b| a.shard == b.shard) {
             let rows = pieces[0].rows.start..pieces[pieces.len() - 1].rows.end;
+
+            // Shards that need the same rows share a fetch, so that each helps to decode the
+            // others.
             let same = fetches.pop_if(|last| last.rows == rows);
             let mut fetch = same.unwrap_or_else(|| Fetch::new(stripe, rows, Vec::new()));
             fetch.wanted.push(pieces[0].shard);
@@ -44,36 +45,47 @@ impl Fetch {
         self.slots.iter().filter(|slot| is_so(slot)).count()
     }
 
+    fn shards_read(&self) -> usize {
+        self.count(|slot| matches!(slot, Slot::Read(_)))
+    }
+
     pub(super) fn is_done(&self) -> bool {
         self.wanted.iter().all(|&shard| self.data(shard).is_some())
     }
 
     /// The next shard to request: a wanted one, or another while a wanted one is not to be had.
     pub(super) fn next(&self) -> Option<usize> {
-        let is_coming = |slot: &Slot| matches!(slot, Slot::Asked | Slot::Read(_));
-        let has_enough = self.wanted.iter().all(|&shard| is_coming(&self.slots[shard]))
-            || self.count(is_coming) >= self.stripe.k;
-        let mut all = self.wanted.iter().copied().chain(0..self.slots.len());
-        all.find(|&shard| !has_enough && self.slots[shard] == Slot::Untried)
+        let is_coming = |slot: &Slot| matches!(slot, Slot::Requested | Slot::Read(_));
+        let are_wanted_coming = self.wanted.iter().all(|&shard| is_coming(&self.slots[shard]));
+        if are_wanted_coming || self.count(is_coming) >= self.stripe.k {
+            return None;
+        }
+
+        let mut candidates = self.wanted.iter().copied().chain(0..self.slots.len());
+        candidates.find(|&shard| self.slots[shard] == Slot::Untried)
     }
 
     /// Computes the wanted shards once k others are here. False if their checksums do not match.
     pub(super) fn decode(&mut self) -> bool {
-        let (k, rows) = (self.stripe.k, self.stripe.rows());
-        if self.is_done() || self.count(|slot| matches!(slot, Slot::Read(_))) < k {
+        let k = self.stripe.k;
+        if self.is_done() || self.shards_read() < k {
             return true;
         }
+
         nacre_types::reached("erasure: decoded");
         let here = (0..self.slots.len()).filter_map(|at| Some((at, &self.data(at)?.bytes[..])));
         let lacking = self.wanted.iter().copied().filter(|&shard| self.data(shard).is_none());
         let lacking = Vec::from_iter(lacking);
         let computed = nacre_reed_solomon::compute(&Vec::from_iter(here.take(k)), &lacking);
+
         for (shard, bytes) in lacking.into_iter().zip(computed) {
             let data = Data::plain(bytes.into());
-            let in_table = shard * rows + self.part.start..shard * rows + self.part.end;
-            // A parity shard is wanted only as a whole, which its digest verifies.
-            let is_right = shard >= k || self.data_crcs.get(in_table) == Some(&data.crcs[..]);
-            if !is_right {
+
+            // Decoded data must have the checksums that the client's data had. A parity shard is
+            // wanted only as a whole, by a job, which verifies its digest.
+            let first_block = shard * self.stripe.rows();
+            let blocks = first_block + self.part.start..first_block + self.part.end;
+            if shard < k && self.data_crcs.get(blocks) != Some(&data.crcs[..]) {
                 return false;
             }
             self.slots[shard] = Slot::Read(data);
@@ -81,35 +93,49 @@ impl Fetch {
         true
     }
 
-    /// Goes on with other rows if this part has ended, and returns whether it does. Shards that are
-    /// damaged in different rows still have all data, so a part that has failed is halved.
+    /// Goes on with other rows if this part has ended, and returns whether it does.
+    ///
+    /// A holder fails a read as a whole, even if only one row is damaged. Shards that are damaged
+    /// in different rows still have all data, so a part that has failed is halved. After a success,
+    /// the next part is twice as long.
     pub(super) fn next_part(&mut self) -> bool {
         let Range { start, end } = self.part;
-        let replies = self.errors + self.count(|slot| matches!(slot, Slot::Read(_)));
-        if self.has_failed() && self.errors > 0 && replies >= self.stripe.k && end - start > 1 {
+        if self.has_failed() && self.may_succeed_in_halves() {
             self.part = start..start.midpoint(end);
         } else if self.is_done() && self.part != self.rows {
-            self.earlier
-                .push(self.wanted.iter().filter_map(|&at| self.data(at)).cloned().collect());
+            let data = self.wanted.iter().filter_map(|&at| self.data(at)).cloned().collect();
+            self.earlier.push(data);
             self.part = end..self.rows.end.min(end + 2 * (end - start));
         } else {
             return false;
         }
+
         self.slots.fill(Slot::Untried);
         self.errors = 0;
         if self.part.is_empty() {
-            nacre_types::reached("erasure: read around damage");
-            self.part = self.rows.clone();
-            for (at, &shard) in self.wanted.iter().enumerate() {
-                let parts = Vec::from_iter(self.earlier.iter().map(|part| part[at].clone()));
-                self.slots[shard] = Slot::Read(Data::concat(&parts));
-            }
+            self.join_parts();
         }
         true
     }
 
+    /// Fewer rows help only against damage, and only if at least k holders reply at all.
+    fn may_succeed_in_halves(&self) -> bool {
+        self.errors > 0 && self.errors + self.shards_read() >= self.stripe.k && self.part.len() > 1
+    }
+
+    /// The last part has been read: leaves the fetch as if it had read all rows at once.
+    fn join_parts(&mut self) {
+        nacre_types::reached("erasure: read around damage");
+        self.part = self.rows.clone();
+        for (at, &shard) in self.wanted.iter().enumerate() {
+            let parts = Vec::from_iter(self.earlier.iter().map(|part| part[at].clone()));
+            self.slots[shard] = Slot::Read(Data::concat(&parts));
+        }
+    }
+
+    /// Whether a wanted shard is lacking, and nothing is left to wait for or to try.
     pub(super) fn has_failed(&self) -> bool {
-        let is_waiting = self.count(|slot| matches!(slot, Slot::Asked | Slot::Late)) > 0;
+        let is_waiting = self.count(|slot| matches!(slot, Slot::Requested | Slot::Late)) > 0;
         !self.is_done() && !is_waiting && self.next().is_none()
     }
 }

@@ -1,153 +1,256 @@
-//! Finds shards without a user, and deletes them. No other code of a primary deletes a shard.
+//! Finds shards without a user, and deletes them (E4). No other code of a primary deletes a shard.
+//!
+//! # When a shard may be deleted
+//!
+//! A shard becomes a *suspect* when a map drops it, when its upload ends, or when a survey finds it
+//! on a holder but in no map. That is only a hint, and most uploads end with their shards in use.
+//! The active primary deletes a suspect only after all these steps have succeeded in one interval.
+//! [`BatchStage`] has the diagram.
+//!
+//! 1. **Check.** No upload pins the shard, no member misses an object of its hash, and no map of
+//!    that hash on the primary names it. An ID enters a map only from a pin or from another map of
+//!    the hash (E3), so no later write can name the shard. It stays garbage, however long the other
+//!    steps take, provided that the primary's maps are really the PG's. The other steps prove that.
+//! 2. **Log** an empty entry, and wait until it has committed on all members. The write that
+//!    dropped the shard has then committed too, so peering cannot roll it back. A primary that has
+//!    been replaced without knowing it cannot commit the entry.
+//! 3. **Confirm.** Every replica compares its log with the primary's, and checks its own maps. A
+//!    primary that was restored from a VM snapshot does not know the shards that it wrote after
+//!    that snapshot, and takes them for garbage. It also uses log versions again, so a replica
+//!    can take its entry for a resend and acknowledge it. The content of the logs shows the truth.
+//! 4. **Condemn.** Wait until the monitors have recorded a new mark of this OSD. A mark is a
+//!    counter that an OSD raises and the monitors remember, so they notice an OSD that has gone
+//!    back in time. This exposes a restored primary whose replicas agree with it because they do
+//!    not know of the newer interval either. Without a monitor quorum, nothing is deleted.
+//! 5. **Delete.** The holder obeys only the PG's current primary.
+//!
+//! Giving up at any step is safe: the shard stays, and a later survey finds it again.
+//!
+//! A holder removes shards on its own only if their whole pool has been deleted, or belongs to a
+//! history that the operator has discarded. That is in `machine/shards.rs`.
 
+use super::POLL;
 use crate::log::Entry;
-use crate::objects::stripes::{self, Sharers};
-use crate::pg::state::coding::{CallFor, Garbage};
+use crate::objects::stripes::Sharers;
+use crate::pg::state::coding::{Batch, BatchStage, CallFor, HeldShard, shard_id};
 use crate::pg::{Pg, PgContext};
 use nacre_erasure::messages::{Body, Confirm, Delete, Reply};
-use nacre_erasure::{StripeMap, shard_object};
+use nacre_erasure::shard_object;
 use nacre_store::{ObjectStore, StoreError};
-use nacre_types::{ObjectId, OsdId, RequestId, checksum, mutant, reached};
-use nacre_wire::transaction::Op;
-use nacre_wire::{Data, ErrorCode, Transaction};
+use nacre_types::{Instant, ObjectId, OsdId, RequestId, checksum, mutant, reached};
+use nacre_wire::{Data, ErrorCode, ObjectName, Transaction};
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A later survey finds those that did not fit.
-const SUSPECTS_MAX: usize = 8192;
-/// The shards that are checked at once, and the time over which fewer are collected.
-const BATCH: usize = 256;
+/// The most suspects, and the most condemned shards. A later survey finds those that did not fit.
+const SHARDS_MAX: usize = 8192;
+/// The most shards in one batch, and in one request to a holder.
+const BATCH_MAX: usize = 256;
+/// Each batch costs a commit, so suspects are collected for this long unless they fill one.
 const PERIOD: Duration = Duration::from_millis(500);
-/// The log entries that are compared before a deletion.
+/// The most log entries that a replica compares before a deletion.
 const COMPARED_MAX: usize = 256;
 
-/// The maps of a transaction's objects before it, and the bytes that it writes.
-pub(crate) struct Before(Vec<(ObjectId, StripeMap)>, u64);
+/// Whether two logs have the same entries, as far back as both lists of digests go. A log that has
+/// nothing to compare proves nothing.
+fn logs_agree(own: &[u32], primary: &[u32]) -> bool {
+    let common = own.len().min(primary.len());
+    common > 0 && own[..common] == primary[..common]
+}
 
 impl Pg {
-    pub(crate) fn maps_before(&self, ctx: &PgContext<'_>, t: &Transaction) -> Option<Before> {
-        self.coding.rules.as_ref()?;
-        let with_map =
-            |it: &ObjectId| (it.clone(), stripes::load(ctx.store, it).unwrap_or_default());
-        let length = |op: &Op| if let Op::Write(on) | Op::Zero(on) = op { on.length } else { 0 };
-        Some(Before(t.objects().iter().map(with_map).collect(), t.ops().iter().map(length).sum()))
-    }
-
-    /// Notes what a transaction has left to delete or to code.
-    pub(crate) fn coding_on_write(&mut self, ctx: &PgContext<'_>, Before(maps, bytes): Before) {
-        let Some(pool) = ctx.map.pool(self.id.pool) else { return };
-        for (object, old) in maps {
-            let new = stripes::load(ctx.store, &object).unwrap_or_default();
-            let has =
-                |map: &StripeMap, shards: &[_]| map.stripes.iter().any(|it| it.shards == shards);
-            for dropped in old.stripes.iter().filter(|stripe| !has(&new, &stripe.shards)) {
-                dropped.shards.iter().for_each(|it| self.suspect(&object, it.id, it.holder()));
-                let running = self.coding.survey.as_ref().map(|survey| &survey.census);
-                if !self.are_shards_clean()
-                    || running.is_some_and(|it| it.degraded + it.misplaced > 0)
-                {
-                    self.survey_soon(ctx.now);
-                }
-            }
-            for added in new.stripes.iter().filter(|stripe| !has(&old, &stripe.shards)) {
-                self.note_layout(ctx, added);
-            }
-            let stat = ctx.store.stat(&object).ok().flatten().unwrap_or_default();
-            let has_enough = bytes > 0 && stat.allocated_bytes >= pool.erasure_min_bytes();
-            if has_enough || !old.stripes.is_empty() && old != new {
-                self.coding.backlog.note_write(object.hash, bytes, ctx.now, pool);
-                self.coding.wake(ctx.now + PERIOD);
-            }
-        }
-    }
-
-    /// Has a shard checked. `user` is an object that may have named it.
+    /// Queues a shard for the check. `user` is an object that may have named it.
     pub(super) fn suspect(&mut self, user: &ObjectId, id: u64, holder: OsdId) {
         let coding = &mut self.coding;
         let Some(rules) = &coding.rules else { return };
-        if coding.suspects.len() >= SUSPECTS_MAX {
-            coding.has_lost_suspects = true;
+        if coding.garbage.suspects.len() >= SHARDS_MAX {
+            coding.garbage.has_overflowed = true;
             return;
         }
-        coding.suspects.insert((shard_object(user, rules.shard_pool, id), holder));
-        coding.wake(coding.collect_at);
+
+        let object = shard_object(user, rules.shard_pool, id);
+        coding.garbage.suspects.insert(HeldShard { object, holder });
+        coding.wake(coding.garbage.check_at);
     }
 
+    /// Takes every step that is possible now. Only one batch at a time is in steps 1 to 3.
     pub(super) fn collect_garbage(&mut self, ctx: &mut PgContext<'_>) -> Result<(), StoreError> {
-        let is_due = ctx.now >= self.coding.collect_at && !self.coding.suspects.is_empty();
-        if self.coding.condemned.keys().next().is_none_or(|&it| it <= ctx.shared.marks.confirmed) {
-            self.coding.deleted_at = ctx.now;
+        assert!(self.is_active() && self.is_primary(), "E4: only an active primary deletes");
+
+        let garbage = &mut self.coding.garbage;
+        if garbage.condemned.first().is_none_or(|it| it.is_deletable(ctx.shared.marks.confirmed)) {
+            garbage.progress_at = ctx.now;
         }
-        let has_room = self.coding.condemned.values().map(Vec::len).sum::<usize>() < SUSPECTS_MAX;
-        if is_due && has_room && self.coding.garbage.is_none() {
-            let shards = self.check_suspects(ctx)?;
-            self.coding.garbage = self.log_garbage(ctx, shards);
+
+        let has_room = garbage.condemned_shards() < SHARDS_MAX;
+        let is_due = !garbage.suspects.is_empty() && ctx.now >= garbage.check_at;
+        if is_due && has_room && garbage.batch.is_none() {
+            let batch = self.check_suspects(ctx)?;
+            self.log_batch(ctx, batch);
         }
-        if self.coding.suspects.len() < BATCH && std::mem::take(&mut self.coding.has_lost_suspects)
-        {
-            self.survey_soon(ctx.now);
-        }
-        let committed = self.writes.committed_to();
-        if let Some(Garbage { entry, unconfirmed: count @ None, shards }) = &mut self.coding.garbage
-            && *entry <= committed
-        {
-            let replicas = self.members.acting[1..].to_vec();
-            *count = Some(replicas.len());
-            let (entry, shards) =
-                (entry.seq, shards.iter().map(|(shard, _)| shard.into()).collect());
-            let confirm =
-                Body::Confirm(Confirm { shards, entry, log_digests: self.log_digests(entry) });
-            for osd in replicas {
-                self.call(ctx, osd, (confirm.clone(), Data::default()), CallFor::Confirm);
-            }
-        }
-        let is_safe = |it: &mut Garbage| it.unconfirmed == Some(0) || mutant!(ShardBarrierSkipped);
-        if let Some(garbage) = self.coding.garbage.take_if(is_safe) {
-            let mark = if mutant!(ShardBarrierSkipped) { 0 } else { ctx.shared.marks.request() };
-            self.coding.condemned.entry(mark).or_default().extend(garbage.shards);
-        }
-        let mut deletes = BTreeMap::<OsdId, Delete>::new();
-        let confirmed =
-            self.coding.condemned.extract_if(..=ctx.shared.marks.confirmed, |_, _| true);
-        for (shard, holder) in confirmed.flat_map(|(_, shards)| shards) {
-            deletes.entry(holder).or_default().shards.push((&shard).into());
-        }
-        // The return of an OSD that is down starts a survey.
-        deletes.retain(|&holder, _| ctx.map.is_up(holder));
-        for (holder, delete) in deletes {
-            for shards in delete.shards.chunks(BATCH) {
-                let delete = Delete { shards: shards.to_vec() };
-                reached("erasure: shards deleted");
-                self.call(ctx, holder, (Body::Delete(delete), Data::default()), CallFor::Delete);
-            }
-        }
-        if self.coding.garbage.is_some() {
-            self.coding.wake(ctx.now + super::POLL);
-        } else if has_room && !self.coding.suspects.is_empty() {
-            self.coding.wake(self.coding.collect_at);
-        } else if !has_room || !self.coding.condemned.is_empty() {
-            self.coding.wake(ctx.now + PERIOD / 2);
-        }
+        self.request_confirmations(ctx);
+        self.condemn_confirmed(ctx);
+        self.delete_condemned(ctx);
+
+        self.schedule_collection(ctx.now, has_room);
         Ok(())
     }
 
-    /// Logs an entry that changes nothing, and that differs from any which deletes other shards.
-    fn log_garbage(
-        &mut self,
-        ctx: &mut PgContext<'_>,
-        shards: Vec<(ObjectId, OsdId)>,
-    ) -> Option<Garbage> {
-        let object = ObjectId { pool: self.id.pool, ..shards.first()?.0.head() };
-        let ids = shards.iter().fold(0_u64, |sum, (shard, _)| sum.wrapping_add(shard.snap.0));
-        let mut entry = Entry::answer(&object, self.next_version(ctx), RequestId::default());
-        entry.answer = ids.to_le_bytes().to_vec().into();
-        self.pipeline.await_source(object.clone());
-        self.replicate(ctx, object, Transaction::new(self.id), vec![entry.encode()], None);
-        Some(Garbage { shards, entry: entry.version, unconfirmed: None })
+    /// Step 1: takes some suspects, and returns those that are neither pinned nor named by a map.
+    /// The others are forgotten, because they become suspects again when they are released.
+    fn check_suspects(&mut self, ctx: &PgContext<'_>) -> Result<Batch, StoreError> {
+        // A missing object's map may name the shard, so such suspects wait for its recovery.
+        let mut suspects = std::mem::take(&mut self.coding.garbage.suspects);
+        let has_all_maps =
+            |it: &HeldShard| !self.misses_hash(it.object.hash) || mutant!(ShardMissingIgnored);
+        let mut shards = Vec::from_iter(suspects.extract_if(.., has_all_maps).take(BATCH_MAX));
+        self.coding.garbage.suspects = suspects;
+
+        let pause = if shards.len() < BATCH_MAX { PERIOD } else { PERIOD / 50 };
+        self.coding.garbage.check_at = ctx.now + pause;
+
+        let objects = Vec::from_iter(shards.iter().map(|shard| shard.object.clone()));
+        let mut needed = self.named_by_maps(ctx.store, &objects)?;
+        if !mutant!(ShardPinIgnored) {
+            needed.extend(self.coding.uploads.values().flat_map(|it| it.shards()).map(|it| it.id));
+        }
+
+        shards.retain(|shard| !needed.contains(&shard_id(&shard.object)));
+        Ok(Batch::checked(shards))
     }
 
-    /// Of this interval's entries, from the one with this number backwards.
+    /// Step 2: logs an entry that changes no object.
+    fn log_batch(&mut self, ctx: &mut PgContext<'_>, mut batch: Batch) {
+        let Some(first) = batch.shards.first() else { return };
+        let object = ObjectId { pool: self.id.pool, ..first.object.head() };
+
+        // With the sum of the IDs, the entry differs from one that a restored primary has logged
+        // under the same version for other shards.
+        let ids = batch.shards.iter().map(|shard| shard_id(&shard.object));
+        let mut entry = Entry::answer(&object, self.next_version(ctx), RequestId::default());
+        entry.answer = ids.fold(0, u64::wrapping_add).to_le_bytes().to_vec().into();
+
+        // Awaiting the object gives this PG a turn as soon as the entry has committed.
+        self.pipeline.await_source(object.clone());
+        self.replicate(ctx, object, Transaction::new(self.id), vec![entry.encode()], None);
+
+        batch.enter(BatchStage::Logged { entry: entry.version });
+        self.coding.garbage.batch = Some(batch);
+    }
+
+    /// Step 3 begins: once the entry has committed, asks every replica whether it agrees.
+    fn request_confirmations(&mut self, ctx: &mut PgContext<'_>) {
+        let Some(batch) = &mut self.coding.garbage.batch else { return };
+        let BatchStage::Logged { entry } = batch.stage() else { return };
+        if entry > self.writes.committed_to() {
+            return;
+        }
+
+        // The next peering may choose the log and the maps of any acting member.
+        let replicas = self.members.acting[1..].to_vec();
+        batch.enter(BatchStage::Confirming { replicas_left: replicas.len() });
+
+        let shards = batch.shards.iter().map(|shard| ObjectName::from(&shard.object)).collect();
+        let log_digests = self.log_digests(entry.seq);
+        let confirm = Body::Confirm(Confirm { shards, entry: entry.seq, log_digests });
+        for osd in replicas {
+            self.call(ctx, osd, (confirm.clone(), Data::default()), CallFor::Confirm);
+        }
+    }
+
+    /// Step 3 on a replica: `None` refuses the whole batch. A reply lists the shards that this
+    /// replica's maps still name, as they do if the primary's disk has lost an object.
+    pub(crate) fn confirm_deletion(
+        &self,
+        store: &dyn ObjectStore,
+        request: &Confirm,
+    ) -> Option<Reply> {
+        if !logs_agree(&self.log_digests(request.entry), &request.log_digests) {
+            return None;
+        }
+
+        let shards: Result<Vec<_>, _> = request.shards.iter().map(ObjectName::decode).collect();
+        let needed = self.named_by_maps(store, &shards.ok()?).ok()?;
+        Some(Reply { needed: needed.into_iter().collect(), ..Reply::default() })
+    }
+
+    /// Step 3 goes on: a replica has replied, or its call has expired.
+    pub(super) fn on_confirmed(&mut self, ctx: &mut PgContext<'_>, reply: &Reply) {
+        let garbage = &mut self.coding.garbage;
+        let Some(batch) = &mut garbage.batch else { return };
+        let BatchStage::Confirming { replicas_left } = batch.stage() else { return };
+
+        if reply.code == ErrorCode::Ok as i32 {
+            if !mutant!(ShardMissingIgnored) {
+                batch.shards.retain(|shard| !reply.needed.contains(&shard_id(&shard.object)));
+            }
+            batch.enter(BatchStage::Confirming { replicas_left: replicas_left - 1 });
+        } else {
+            // The shards start over. The other replicas' replies must not count for the next batch.
+            garbage.suspects.extend(batch.shards.drain(..));
+            garbage.batch = None;
+            self.coding.calls.retain(|_, call| call.purpose != CallFor::Confirm);
+        }
+
+        self.kick(ctx);
+    }
+
+    /// Step 4: once all replicas have confirmed, requests a mark that this OSD does not have yet.
+    fn condemn_confirmed(&mut self, ctx: &mut PgContext<'_>) {
+        let is_confirmed = |batch: &mut Batch| {
+            batch.stage() == BatchStage::Confirming { replicas_left: 0 }
+                || mutant!(ShardBarrierSkipped)
+        };
+        let Some(batch) = self.coding.garbage.batch.take_if(is_confirmed) else { return };
+
+        let mark = if mutant!(ShardBarrierSkipped) { 0 } else { ctx.shared.marks.request() };
+        self.coding.garbage.condemn(batch, mark);
+    }
+
+    /// Step 5: tells the holders to delete the shards whose mark the monitors have recorded.
+    fn delete_condemned(&mut self, ctx: &mut PgContext<'_>) {
+        let is_deletable = |batch: &mut Batch| batch.is_deletable(ctx.shared.marks.confirmed);
+        let mut by_holder = BTreeMap::<OsdId, Vec<ObjectName>>::new();
+        for batch in self.coding.garbage.condemned.extract_if(.., is_deletable) {
+            for HeldShard { object, holder } in batch.shards {
+                by_holder.entry(holder).or_default().push(ObjectName::from(&object));
+            }
+        }
+
+        // A holder that is down keeps its shards. Its return starts a survey, which finds them.
+        by_holder.retain(|&holder, _| ctx.map.is_up(holder));
+        for (holder, shards) in by_holder {
+            for shards in shards.chunks(BATCH_MAX) {
+                reached("erasure: shards deleted");
+                let delete = Body::Delete(Delete { shards: shards.to_vec() });
+                self.call(ctx, holder, (delete, Data::default()), CallFor::Delete);
+            }
+        }
+    }
+
+    /// Requests the next turn, and a survey for the suspects that did not fit once there is room.
+    fn schedule_collection(&mut self, now: Instant, has_room: bool) {
+        let garbage = &mut self.coding.garbage;
+        if garbage.suspects.len() < BATCH_MAX && std::mem::take(&mut garbage.has_overflowed) {
+            self.survey_soon(now);
+        }
+
+        let garbage = &self.coding.garbage;
+        let next_turn = if garbage.batch.is_some() {
+            now + POLL
+        } else if has_room && !garbage.suspects.is_empty() {
+            garbage.check_at
+        } else if !has_room || !garbage.condemned.is_empty() {
+            // No event tells a PG that the monitors have recorded a mark.
+            now + PERIOD / 2
+        } else {
+            return;
+        };
+        self.coding.wake(next_turn);
+    }
+
+    /// The checksums of this interval's log entries, from the one numbered `last` backwards.
     fn log_digests(&self, last: u64) -> Vec<u32> {
         let entries = self.log.entries().rev().skip_while(|entry| entry.version.seq > last);
         let recent = entries.take_while(|entry| entry.version.epoch >= self.interval());
@@ -155,80 +258,50 @@ impl Pg {
         recent.take(COMPARED_MAX).map(digest).collect()
     }
 
-    /// A replica's reply, if its log is the primary's. A commit does not show that, because a primary
-    /// that was restored with its memory uses versions again. The primary may also have lost an object.
-    pub(crate) fn confirm_deletion(
-        &self,
-        store: &dyn ObjectStore,
-        asked: &Confirm,
-    ) -> Option<Reply> {
-        let own = self.log_digests(asked.entry);
-        if own.iter().zip(&asked.log_digests).map(|(a, b)| a == b).min() != Some(true) {
-            return None;
-        }
-        let shards: Result<Vec<ObjectId>, _> = asked.shards.iter().map(|it| it.decode()).collect();
-        let needed = self.named(store, &shards.ok()?).ok()?.into_iter().collect();
-        Some(Reply { needed, ..Reply::default() })
-    }
-
-    pub(super) fn on_confirmed(&mut self, ctx: &mut PgContext<'_>, reply: &Reply) {
-        let Some(mut garbage) = self.coding.garbage.take() else { return };
-        if reply.code == ErrorCode::Ok as i32 {
-            garbage.shards.retain(|(it, _)| {
-                !reply.needed.contains(&it.snap.0) || mutant!(ShardMissingIgnored)
-            });
-            garbage.unconfirmed = garbage.unconfirmed.map(|count| count - 1);
-            self.coding.garbage = Some(garbage);
-        } else {
-            self.coding.calls.retain(|_, call| call.purpose != CallFor::Confirm);
-            self.coding.suspects.extend(garbage.shards);
-        }
-        self.kick(ctx);
-    }
-
-    /// Takes some suspects, and returns those that are neither pinned nor named by a map.
-    fn check_suspects(
-        &mut self,
-        ctx: &PgContext<'_>,
-    ) -> Result<Vec<(ObjectId, OsdId)>, StoreError> {
-        let mut suspects = std::mem::take(&mut self.coding.suspects);
-        let is_known = |(shard, _): &(ObjectId, OsdId)| {
-            !self.misses_hash(shard.hash) || mutant!(ShardMissingIgnored)
-        };
-        let mut batch = Vec::from_iter(suspects.extract_if(.., is_known).take(BATCH));
-        self.coding.suspects = suspects;
-        self.coding.collect_at = ctx.now + if batch.len() < BATCH { PERIOD } else { PERIOD / 50 };
-        let uploads = self.coding.uploads.values().filter(|_| !mutant!(ShardPinIgnored));
-        let pinned = uploads.flat_map(|upload| &upload.stripes).flat_map(|stripe| &stripe.shards);
-        let mut needed =
-            self.named(ctx.store, &Vec::from_iter(batch.iter().map(|it| it.0.clone())))?;
-        needed.extend(pinned.map(|shard| shard.id));
-        batch.retain(|(shard, _)| !needed.contains(&shard.snap.0));
-        Ok(batch)
-    }
-
-    /// The IDs of those shards that a map on this disk may name.
-    fn named(
+    /// The IDs of those of `shards` that a map on this disk names, or may name. Every object of the
+    /// shard's hash counts: heads, their snapshots, and the objects of cloned images.
+    fn named_by_maps(
         &self,
         store: &dyn ObjectStore,
         shards: &[ObjectId],
     ) -> Result<BTreeSet<u64>, StoreError> {
         let mut named = BTreeSet::new();
         for shards in shards.chunk_by(|a, b| a.hash == b.hash) {
-            let ids = BTreeSet::from_iter(shards.iter().map(|shard| shard.snap.0));
+            let ids = BTreeSet::from_iter(shards.iter().map(shard_id));
             let sharers = match Sharers::load(store, self.id.pool, shards[0].hash) {
+                Ok(Sharers(sharers)) => sharers,
+                // A map that does not decode could name any shard of its hash.
                 Err(StoreError::Corrupt(_)) => {
                     named.extend(ids);
                     continue;
                 }
-                sharers => sharers?.0,
+                Err(error) => return Err(error),
             };
-            let users = sharers
-                .iter()
-                .filter(|(it, _)| it.snap.is_head() || !mutant!(ShardClonesIgnored))
-                .filter(|(it, _)| it.name == sharers[0].0.name || !mutant!(ShardSiblingsIgnored));
-            named.extend(users.flat_map(|(_, map)| map.shards()).filter_map(|it| ids.get(&it.id)));
+
+            for (object, map) in &sharers {
+                if mutant!(ShardClonesIgnored) && !object.snap.is_head() {
+                    continue;
+                }
+                if mutant!(ShardSiblingsIgnored) && object.name != sharers[0].0.name {
+                    continue;
+                }
+                named.extend(map.shards().map(|shard| shard.id).filter(|id| ids.contains(id)));
+            }
         }
         Ok(named)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::logs_agree;
+
+    #[test]
+    fn logs_agree_only_if_they_have_entries_and_all_are_equal() {
+        assert!(logs_agree(&[1, 2], &[1, 2, 3]));
+        assert!(logs_agree(&[1, 2, 3], &[1]));
+        assert!(!logs_agree(&[1, 9, 3], &[1, 2, 3]));
+        assert!(!logs_agree(&[], &[1]));
+        assert!(!logs_agree(&[1], &[]));
     }
 }

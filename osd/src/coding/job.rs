@@ -1,23 +1,54 @@
 //! Runs the backlog, one job at a time: plan, read, upload, and switch the maps.
+//!
+//! Writes never wait for a job. It works on what it has read, and `switch` leaves out whatever has
+//! changed since. [`JobStage`] has the diagram.
 
 use super::POLL;
+use super::upload::{NewShard, NewStripe};
 use crate::objects::stored::usable_version;
-use crate::objects::stripes::{Plan, Rules, plan};
-use crate::pg::state::coding::{Fetch, Gather, Job, Owner};
+use crate::objects::stripes::{Move, Plan, Rules, plan};
+use crate::pg::state::coding::{Fetch, Gather, Job, JobStage, Owner};
 use crate::pg::{Pg, PgContext};
-use nacre_erasure::digest;
+use nacre_erasure::{Stripe, digest};
 use nacre_maps::Flag;
 use nacre_store::StoreError;
-use nacre_types::{EVersion, ObjectId};
-use nacre_wire::Data;
+use nacre_types::{EVersion, Instant, ObjectId, OsdId};
 use std::time::Duration;
 
 /// The hashes that one turn looks at.
 const PLANS_MAX: usize = 16;
+/// How long a job may take from the end of its reads to the switch.
 const TIME_MAX: Duration = Duration::from_secs(30);
+/// Recoding pauses when condemned shards have waited this long for the monitors.
+const DELETION_WAIT_MAX: Duration = Duration::from_secs(30);
+/// When a hash is tried again after its job has failed, or was not allowed to run.
 const RETRY: Duration = Duration::from_secs(5);
 
+/// The shards that a repair has read or decoded, for their new holders. `None` unless each has the
+/// digest that the map records for it (E2).
+fn copies(stripe: Stripe, moves: &[Move], fetch: &Fetch) -> Option<NewStripe> {
+    // A parity shard is stored with the checksums of all data blocks. They come with any parity
+    // shard that was read. If none was, the new one was computed from all data shards.
+    let mut data_crcs = fetch.data_crcs.clone();
+    if data_crcs.is_empty() {
+        data_crcs.extend((0..stripe.k).filter_map(|at| fetch.data(at)).flat_map(|it| &it.crcs));
+    }
+    let has_all_crcs = data_crcs.len() == stripe.k * stripe.rows();
+
+    let mut shards = Vec::new();
+    for &Move { at, to } in moves {
+        let data = fetch.data(at)?.clone();
+        let is_parity = at >= stripe.k;
+        if digest(&data.crcs) != stripe.shards[at].digest || is_parity && !has_all_crcs {
+            return None;
+        }
+        shards.push(NewShard { at, holder: to, data });
+    }
+    Some(NewStripe { stripe, shards, data_crcs, is_repair: true })
+}
+
 impl Pg {
+    /// Ends the job if it is ready, and starts the next one if it is due.
     pub(super) fn advance_job(
         &mut self,
         ctx: &mut PgContext<'_>,
@@ -25,7 +56,8 @@ impl Pg {
     ) -> Result<(), StoreError> {
         let result = self.finish_job(ctx, rules).and_then(|()| self.start_job(ctx, rules));
         let Err(StoreError::Corrupt(_)) = result else { return result };
-        // A scrub reports the object. It must not keep the others waiting.
+
+        // A scrub reports the damaged object. It must not keep the other hashes waiting.
         let running = self.coding.job.as_ref().map(|job| job.hash);
         if let Some(hash) = running.or(self.coding.backlog.first().map(|(_, hash)| hash)) {
             self.coding.backlog.take(hash);
@@ -39,26 +71,31 @@ impl Pg {
         if self.coding.backlog.take_overflow() {
             self.survey_soon(ctx.now);
         }
+
         for _ in 0..PLANS_MAX {
-            let first = self.coding.backlog.first().filter(|_| self.coding.job.is_none());
-            let Some((due, hash)) = first.filter(|(due, _)| *due <= ctx.now) else {
-                first.into_iter().for_each(|(due, _)| self.coding.wake(due));
+            let Some((due, first)) = self.due_hash(ctx.now) else {
+                // This PG needs no place now, so the next one in the queue gets a turn.
                 if ctx.shared.jobs.withdraw(self.id) {
                     ctx.requests.kick.extend(ctx.shared.jobs.next());
                 }
                 return Ok(());
             };
-            let is_throttled = ctx.shared.may_start_job(self.id, due, ctx.now);
+
             // Coding what clients overwrite is part of the cost of their writes, and must keep up.
+            // Such a job therefore also runs if the throttle has no place for the first one.
+            let is_throttled = ctx.shared.may_start_job(self.id, due, ctx.now);
             let hash = match self.coding.backlog.first_pressing(ctx.now) {
-                _ if is_throttled => hash,
+                _ if is_throttled => first,
                 Some(pressing) if ctx.shared.jobs.may_overtake(due) => pressing,
                 _ => break,
             };
+
+            // A plan needs the maps of all objects that share a stripe.
             if self.misses_hash(hash) {
                 self.coding.backlog.set_due(hash, ctx.now + RETRY / 10);
                 continue;
             }
+
             match self.plan_for(ctx, rules, hash)? {
                 Some(plan) if self.may_run_plan(ctx, rules, &plan) => {
                     self.begin_job(ctx, hash, plan, is_throttled)
@@ -67,29 +104,44 @@ impl Pg {
                 None => self.dequeue(ctx, hash),
             }
         }
+
         self.coding.wake(ctx.now + POLL);
         Ok(())
     }
 
+    /// The first hash of the backlog, if a job for it could start now.
+    fn due_hash(&mut self, now: Instant) -> Option<(Instant, u32)> {
+        if self.coding.job.is_some() {
+            return None;
+        }
+
+        let (due, hash) = self.coding.backlog.first()?;
+        if due > now {
+            self.coding.wake(due);
+            return None;
+        }
+        Some((due, hash))
+    }
+
+    /// `None` if the hash needs no job, or has a damaged object.
     fn plan_for(
         &mut self,
         ctx: &mut PgContext<'_>,
         rules: &Rules,
         hash: u32,
     ) -> Result<Option<Plan>, StoreError> {
-        let Some((sharers, entry)) =
-            self.sharers(ctx, hash)?.zip(self.coding.backlog.get_mut(hash))
-        else {
-            return Ok(None);
-        };
+        let Some(sharers) = self.sharers(ctx, hash)? else { return Ok(None) };
+        let Some(entry) = self.coding.backlog.get_mut(hash) else { return Ok(None) };
+
+        // The plan covers everything that was written so far.
         entry.written = 0;
-        match plan(ctx.store, (&ctx.map, rules), &sharers, &entry.lost) {
+        match plan(ctx.store, &ctx.map, rules, &sharers, &entry.lost) {
             Err(StoreError::Corrupt(_)) => Ok(None),
             planned => planned,
         }
     }
 
-    /// After the last repair, a survey shows that the PG is clean.
+    /// Takes a hash out of the backlog. After the last repair, a survey shows that the PG is clean.
     fn dequeue(&mut self, ctx: &PgContext<'_>, hash: u32) {
         let was_repair = self.coding.backlog.take(hash).is_some_and(|entry| entry.is_repair);
         if was_repair && !self.coding.backlog.has_repairs() {
@@ -98,34 +150,29 @@ impl Pg {
     }
 
     fn may_run_plan(&mut self, ctx: &PgContext<'_>, rules: &Rules, plan: &Plan) -> bool {
-        let coding = &self.coding;
-        let full = coding.too_full.filter(|_| ctx.now < coding.too_full_until);
-        let lacks_room = match plan {
-            Plan::Replace { moves, .. } => moves.iter().any(|(_, osd)| Some(*osd) == full),
-            // It leaves garbage, which must not pile up while the monitors are away.
-            Plan::Recode(_)
-                if !coding.condemned.is_empty() && ctx.now > coding.deleted_at + TIME_MAX =>
-            {
-                true
-            }
-            Plan::Recode(recode) => {
-                recode.profile.is_some() && full.is_some_and(|osd| rules.targets.contains(&osd))
-            }
-        };
-        if lacks_room {
+        let full = self.coding.too_full.filter(|_| ctx.now < self.coding.too_full_until);
+        if full.is_some_and(|osd| plan.uploads_to(rules, osd)) {
             return false;
         }
-        if matches!(plan, Plan::Recode(recode) if recode.profile.is_none()) {
-            let mut members = self.replicas().into_iter().map(Some).chain([None]);
-            if let Some(full) = members.find(|&osd| ctx.is_too_full_to_lead(osd)) {
-                self.coding.too_full = full.or(Some(self.me));
+
+        if let Plan::Recode(recode) = plan {
+            // A recode leaves garbage, which must not pile up while the monitors are away.
+            if self.are_deletions_stuck(ctx.now) {
+                return false;
+            }
+            if recode.profile.is_none()
+                && let Some(member) = self.member_without_room(ctx)
+            {
+                self.coding.too_full = Some(member);
+                return false;
+            }
+            // This copy may be the wrong one, and a recode would put it in place of all others.
+            if self.scrub.errors() > 0 {
                 return false;
             }
         }
-        // This copy may be the wrong one, and a recode would put it in place of all others.
-        if matches!(plan, Plan::Recode(_)) && self.scrub.errors() > 0 {
-            return false;
-        }
+
+        // To the operator, a move is backfill, and all other work is recovery.
         let flags: &[Flag] = match plan {
             Plan::Replace { is_degraded: false, .. } => &[Flag::NoBackfill, Flag::NoRebalance],
             _ => &[Flag::NoRecover],
@@ -133,65 +180,70 @@ impl Pg {
         !flags.iter().any(|&flag| ctx.map.flags().contains(flag))
     }
 
+    fn are_deletions_stuck(&self, now: Instant) -> bool {
+        let garbage = &self.coding.garbage;
+        !garbage.condemned.is_empty() && now > garbage.progress_at + DELETION_WAIT_MAX
+    }
+
+    /// A member of the PG that is too full to take blocks back from stripes.
+    fn member_without_room(&self, ctx: &PgContext<'_>) -> Option<OsdId> {
+        let replica = self.replicas().into_iter().find(|&osd| ctx.is_too_full_to_lead(Some(osd)));
+        replica.or_else(|| ctx.is_too_full_to_lead(None).then_some(self.me))
+    }
+
     fn begin_job(&mut self, ctx: &mut PgContext<'_>, hash: u32, plan: Plan, is_throttled: bool) {
-        let (user, local, fetches) = match &plan {
+        assert!(self.coding.job.is_none(), "a PG runs one job at a time");
+
+        match &plan {
             Plan::Replace { user, stripe, moves, .. } => {
-                let wanted = moves.iter().map(|(shard, _)| *shard).collect();
-                (user, Vec::new(), vec![Fetch::new(stripe, 0..stripe.rows(), wanted)])
+                let wanted = moves.iter().map(|it| it.at).collect();
+                let fetch = Fetch::new(stripe, 0..stripe.rows(), wanted);
+                self.gather(ctx, Owner::Job, 0, user, Vec::new(), vec![fetch]);
             }
             Plan::Recode(recode) => {
+                let local_ranges = recode.replicated.ranges(recode.window).collect();
                 let fetches = recode.stripes.iter().flat_map(|it| Fetch::of_blocks(it, it.used));
-                (&recode.user, recode.replicated.ranges(recode.window).collect(), fetches.collect())
+                self.gather(ctx, Owner::Job, 0, &recode.user, local_ranges, fetches.collect());
             }
-        };
-        self.gather(ctx, (Owner::Job, 0), user, local, fetches);
+        }
+
         ctx.shared.jobs.started(self.id);
         ctx.requests.kick.extend(ctx.shared.jobs.next());
         if is_throttled {
             ctx.shared.throttle.object_started(ctx.now);
         }
-        let (read_at, expires) = (self.log.head(), ctx.now + TIME_MAX);
-        self.coding.job = Some(Job { hash, plan, is_throttled, read_at, data: None, expires });
+
+        let expires = ctx.now + TIME_MAX;
+        self.coding.job = Some(Job::reading(hash, plan, is_throttled, self.log.head(), expires));
     }
 
+    /// The job has all its blocks. They go to holders, or wait to be written to the replicas.
     pub(super) fn on_job_read(&mut self, ctx: &mut PgContext<'_>, gather: &Gather) {
-        let Some((job, rules)) = self.coding.job.as_mut().zip(self.coding.rules.clone()) else {
-            return;
-        };
-        // Reading around bad sectors can take long.
+        let Some(rules) = self.coding.rules.clone() else { return };
+        let Some(job) = &mut self.coding.job else { return };
+
+        // Reading around bad sectors can take long, so that time does not count.
         job.expires = ctx.now + TIME_MAX;
-        let (owner, data) =
-            ((Owner::Job, &gather.object), job.data.insert(gather.packed()).clone());
-        match job.plan.clone() {
+
+        let new = match &job.plan {
             Plan::Replace { stripe, moves, .. } => {
-                let fetch = &gather.fetches[0];
-                // If no parity shard was read, any new one was computed from the data shards.
-                let of_data = (0..stripe.k).filter_map(|at| fetch.data(at)).flat_map(|it| &it.crcs);
-                let data_crcs: Vec<u32> = match fetch.data_crcs.is_empty() {
-                    true => of_data.copied().collect(),
-                    false => fetch.data_crcs.clone(),
-                };
-                let put = |(at, osd)| Some((at, osd, Data::clone(fetch.data(at)?)));
-                let puts = Vec::from_iter(moves.into_iter().filter_map(put));
-                let is_right = |(at, _, data): &(usize, _, Data)| {
-                    digest(&data.crcs) == stripe.shards[*at].digest
-                        && (*at < stripe.k || data_crcs.len() == stripe.k * stripe.rows())
-                };
-                if !puts.iter().all(is_right) {
-                    return self.fail_job(ctx);
-                }
-                self.upload(ctx, &rules, owner, stripe, puts, &data_crcs);
+                copies(stripe.clone(), moves, &gather.fetches[0])
             }
             Plan::Recode(recode) if recode.profile.is_some() => {
-                let blocks = (recode.window, recode.blocks());
-                if self.upload_stripe(ctx, &rules, owner, blocks, &data).is_none() {
-                    self.fail_job(ctx);
-                }
+                NewStripe::encode(ctx, &rules, recode.window, recode.blocks(), &gather.packed())
             }
-            Plan::Recode(_) => self.kick(ctx),
-        }
+            Plan::Recode(_) => {
+                job.enter(JobStage::Buffered(gather.packed()));
+                return self.kick(ctx);
+            }
+        };
+        let Some(new) = new else { return self.fail_job(ctx) };
+
+        job.enter(JobStage::Uploading);
+        self.upload(ctx, &rules, Owner::Job, &gather.object, new);
     }
 
+    /// The job could not read this OSD's replica.
     pub(super) fn job_read_failed(
         &mut self,
         ctx: &mut PgContext<'_>,
@@ -199,26 +251,31 @@ impl Pg {
         error: &StoreError,
     ) {
         let version = usable_version(ctx.store, object).unwrap_or_default();
-        let is_same = self.coding.job.as_ref().is_some_and(|job| version <= job.read_at);
+        let is_unchanged = self.coding.job.as_ref().is_some_and(|job| version <= job.read_at);
         self.fail_job(ctx);
-        if is_same && version != EVersion::ZERO && self.pipeline.queue(&object.head()).is_none() {
+
+        // The error shows a bad copy only if the object is still the one that was read. Recovery
+        // must not replace it under a client's operation.
+        let exists = version != EVersion::ZERO;
+        let is_idle = self.pipeline.queue(&object.head()).is_none();
+        if exists && is_unchanged && is_idle {
             self.recover_bad_copy(ctx, object, error);
         }
     }
 
     fn finish_job(&mut self, ctx: &mut PgContext<'_>, rules: &Rules) -> Result<(), StoreError> {
-        let is_uploading =
-            self.coding.uploads.get(&Owner::Job).is_some_and(|it| !it.pending.is_empty());
-        let Some(job) = self.coding.job.as_ref().filter(|job| job.data.is_some() && !is_uploading)
-        else {
+        let Some(job) = self.coding.job.as_ref().filter(|job| job.is_ready_to_switch()) else {
             return Ok(());
         };
         let hash = job.hash;
-        // Recovery may need the place in the throttle that this job has.
+
+        // The job does not wait for a missing object: recovery may need its place in the throttle.
         if ctx.now >= job.expires || self.misses_hash(hash) {
             self.fail_job(ctx);
             return Ok(());
         }
+
+        // The switch is itself a write that changes the entry, so this copy is taken before it.
         let entry = self.coding.backlog.get_mut(hash).cloned().unwrap_or_default();
         if !self.switch_maps(ctx)? {
             self.coding.wake(ctx.now + POLL);
@@ -226,19 +283,24 @@ impl Pg {
         }
         self.drop_job(ctx);
         self.coding.too_full = None;
-        // There may be more to do, but an object that is being written waits as usual.
+
+        // A hash that needs another repair keeps its place at the front.
         let next = self.plan_for(ctx, rules, hash)?;
-        if !(entry.is_repair && next.as_ref().is_some_and(|plan| plan.is_repair(rules))) {
-            self.dequeue(ctx, hash);
-            match ctx.map.pool(self.id.pool).filter(|_| entry.written > 0) {
-                Some(pool) => self.coding.backlog.note_write(hash, entry.written, ctx.now, pool),
-                None if next.is_none() => {}
-                None => self.coding.backlog.set_due(hash, ctx.now),
-            }
+        if entry.is_repair && next.as_ref().is_some_and(|plan| plan.is_repair(rules)) {
+            return Ok(());
+        }
+
+        // Other work is due at once, unless clients have written meanwhile and may write again.
+        self.dequeue(ctx, hash);
+        if let Some(pool) = ctx.map.pool(self.id.pool).filter(|_| entry.written > 0) {
+            self.coding.backlog.note_write(hash, entry.written, ctx.now, pool);
+        } else if next.is_some() {
+            self.coding.backlog.set_due(hash, ctx.now);
         }
         Ok(())
     }
 
+    /// Drops the job, and lets other hashes go before its next attempt.
     pub(super) fn fail_job(&mut self, ctx: &mut PgContext<'_>) {
         if let Some(job) = &self.coding.job {
             self.coding.backlog.set_due(job.hash, ctx.now + RETRY);
@@ -247,16 +309,18 @@ impl Pg {
         self.coding.wake(ctx.now + POLL);
     }
 
+    /// Every job ends here, and releases its places, its reads and its pins.
     pub(super) fn drop_job(&mut self, ctx: &mut PgContext<'_>) {
         ctx.shared.jobs.withdraw(self.id);
-        if let Some(job) = self.coding.job.take() {
-            ctx.shared.jobs.ended(ctx.now);
-            ctx.requests.kick.extend(ctx.shared.jobs.next());
-            if job.is_throttled {
-                ctx.shared.throttle.object_finished(ctx.now);
-            }
-            self.coding.gathers.retain(|_, gather| gather.owner != Owner::Job);
-            self.end_upload(Owner::Job);
+        let Some(job) = self.coding.job.take() else { return };
+
+        ctx.shared.jobs.ended(ctx.now);
+        ctx.requests.kick.extend(ctx.shared.jobs.next());
+        if job.is_throttled {
+            ctx.shared.throttle.object_finished(ctx.now);
         }
+
+        self.coding.gathers.retain(|_, gather| gather.owner != Owner::Job);
+        self.end_upload(Owner::Job);
     }
 }

@@ -1,4 +1,9 @@
 //! Reads that combine the replica with stripes, for clients and for jobs.
+//!
+//! A *gather* reads the replicated blocks from this OSD's store, and has a *fetch* for the blocks
+//! of each stripe. It succeeds only with all of them: coded blocks are holes in the replica, so
+//! nothing may fall back to that (E5). A client's read that lacks shards *stalls*, and waits or
+//! fails.
 
 use super::{new_id, slice};
 use crate::objects::ops::ReadWanted;
@@ -7,7 +12,7 @@ use crate::pg::state::coding::{CallFor, Fetch, Gather, Owner, Slot, Stall};
 use crate::pg::{Pg, PgContext};
 use crate::token::PgPurpose;
 use nacre_erasure::messages::{Body, Read, Reply};
-use nacre_erasure::{Shard, StripeMap, shard_object};
+use nacre_erasure::{Shard, Stripe, StripeMap, shard_object};
 use nacre_maps::OsdInfo;
 use nacre_store::StoreError;
 use nacre_types::{BLOCK, BLOCK_U64, Needs, ObjectId, PoolId, RangeSet, mutant};
@@ -19,6 +24,7 @@ use std::time::Duration;
 /// A shard is late after four times the usual latency, but not before this.
 const LATE_MIN: Duration = Duration::from_millis(50);
 
+/// The request for some rows of a shard that `user` names.
 pub(super) fn request(user: &ObjectId, pool: PoolId, shard: &Shard, rows: &Range<usize>) -> Read {
     Read {
         shard: (&shard_object(user, pool, shard.id)).into(),
@@ -34,18 +40,29 @@ impl Gather {
     pub(super) fn packed(&self) -> Data {
         let mut parts = Vec::new();
         for fetch in &self.fetches {
-            parts.extend(fetch.pieces.iter().map(|piece| {
+            for piece in &fetch.pieces {
+                let data = fetch.data(piece.shard).expect("E5: every shard was read or decoded");
                 let rows = piece.rows.start - fetch.rows.start..piece.rows.end - fetch.rows.start;
-                (piece.offset, slice(fetch.data(piece.shard).expect("the fetch is done"), rows))
-            }));
+                parts.push((piece.offset, slice(data, rows)));
+            }
         }
+
+        // The one local read also covers the holes between its ranges, which are left out here.
         if let Some(local) = &self.local {
-            let block = |at: u64| (at - self.local_ranges[0].0).div_ceil(BLOCK_U64) as usize;
-            let part = |&(start, end): &(u64, u64)| (start, slice(local, block(start)..block(end)));
-            parts.extend(self.local_ranges.iter().map(part));
+            let (first, _) = self.local_ranges[0];
+            let block = |at: u64| (at - first).div_ceil(BLOCK_U64) as usize;
+            for &(start, end) in &self.local_ranges {
+                parts.push((start, slice(local, block(start)..block(end))));
+            }
         }
+
         parts.sort_by_key(|(offset, _)| *offset);
         Data::concat(&Vec::from_iter(parts.into_iter().map(|(_, data)| data)))
+    }
+
+    fn is_done(&self) -> bool {
+        let has_local = self.local.is_some() || self.local_ranges.is_empty();
+        has_local && self.fetches.iter().all(Fetch::is_done)
     }
 }
 
@@ -58,17 +75,21 @@ impl Pg {
         read: &ReadWanted,
         map: &StripeMap,
     ) -> bool {
-        let (start, end) = (read.offset - read.offset % BLOCK_U64, read.offset + read.length);
+        let start = read.offset - read.offset % BLOCK_U64;
+        let end = read.offset + read.length;
         if map.touching(start, end).next().is_none() {
             return false;
         }
-        let (mut local, mut fetches) = (RangeSet::new(), Vec::new());
+
+        let mut fetches = Vec::new();
+        let mut local = RangeSet::new();
         local.insert(start, end);
         for (stripe, blocks) in map.touching(start, end) {
             blocks.ranges(stripe.window).for_each(|(start, end)| local.remove(start, end));
             fetches.extend(Fetch::of_blocks(stripe, blocks));
         }
-        self.gather(ctx, (Owner::Op(op), piece), &read.object, local.iter().collect(), fetches);
+
+        self.gather(ctx, Owner::Op(op), piece, &read.object, local.iter().collect(), fetches);
         true
     }
 
@@ -76,7 +97,8 @@ impl Pg {
     pub(super) fn gather(
         &mut self,
         ctx: &mut PgContext<'_>,
-        (owner, piece): (Owner, usize),
+        owner: Owner,
+        piece: usize,
         object: &ObjectId,
         local_ranges: Vec<(u64, u64)>,
         fetches: Vec<Fetch>,
@@ -85,36 +107,40 @@ impl Pg {
         if let Some((&(start, _), &(_, end))) = local_ranges.first().zip(local_ranges.last()) {
             ctx.read(self.id, self.interval(), PgPurpose::Gather(id), object, start, end - start);
         }
-        let (object, late_at) = (object.clone(), ctx.now + self.patience(ctx, owner));
+
+        let object = object.clone();
+        let late_at = ctx.now + self.late_after(ctx, owner);
         let mut gather =
             Gather { owner, piece, object, local_ranges, local: None, fetches, late_at };
         self.request_shards(ctx, id, &mut gather);
         self.coding.gathers.insert(id, gather);
     }
 
-    fn patience(&self, ctx: &PgContext<'_>, owner: Owner) -> Duration {
+    /// How long a gather waits for a shard before it requests another. Decoding takes k reads,
+    /// which is worth it for a client's latency, but not for a job.
+    fn late_after(&self, ctx: &PgContext<'_>, owner: Owner) -> Duration {
         let most = ctx.config.tunables.resend_interval;
-        if owner == Owner::Job {
-            most
-        } else {
-            (self.coding.usual_read * 4).max(LATE_MIN).min(most)
+        match owner {
+            Owner::Job => most,
+            Owner::Op(_) => (self.coding.usual_read * 4).max(LATE_MIN).min(most),
         }
     }
 
+    /// Requests shards until each fetch has enough on their way, or none is left to try.
     fn request_shards(&mut self, ctx: &mut PgContext<'_>, id: u64, gather: &mut Gather) {
         let shard_pg = ctx.map.shard_pg(self.id);
         for (number, fetch) in gather.fetches.iter_mut().enumerate() {
             while let Some(at) = fetch.next() {
                 let shard = fetch.stripe.shards[at];
+                let holder = shard.holder();
                 fetch.slots[at] = match shard_pg {
-                    Some(pg) if ctx.map.is_up(shard.holder()) => {
-                        let read =
-                            Body::Read(request(&gather.object, pg.pool, &shard, &fetch.part));
+                    Some(pg) if ctx.map.is_up(holder) => {
+                        let read = request(&gather.object, pg.pool, &shard, &fetch.part);
                         let purpose = CallFor::Fetch { gather: id, fetch: number, shard: at };
-                        self.call(ctx, shard.holder(), (read, Data::default()), purpose);
-                        Slot::Asked
+                        self.call(ctx, holder, (Body::Read(read), Data::default()), purpose);
+                        Slot::Requested
                     }
-                    Some(_) if ctx.map.osd(shard.holder()).is_some_and(OsdInfo::may_return) => {
+                    Some(_) if ctx.map.osd(holder).is_some_and(OsdInfo::may_return) => {
                         Slot::Unreachable
                     }
                     _ => Slot::Lost,
@@ -123,17 +149,20 @@ impl Pg {
         }
     }
 
+    /// Requests other shards in place of those that are late.
     pub(super) fn tend_gathers(&mut self, ctx: &mut PgContext<'_>) {
         let late = self.coding.gathers.iter().filter(|(_, gather)| gather.late_at <= ctx.now);
         for id in Vec::from_iter(late.map(|(&id, _)| id)) {
             let Some(mut gather) = self.coding.gathers.remove(&id) else { continue };
-            gather.late_at = ctx.now + self.patience(ctx, gather.owner);
+            gather.late_at = ctx.now + self.late_after(ctx, gather.owner);
+
             let slots = gather.fetches.iter_mut().flat_map(|fetch| &mut fetch.slots);
-            slots.filter(|slot| **slot == Slot::Asked).for_each(|slot| *slot = Slot::Late);
+            slots.filter(|slot| **slot == Slot::Requested).for_each(|slot| *slot = Slot::Late);
             self.advance_gather(ctx, id, gather);
         }
     }
 
+    /// The read of the replica has ended.
     pub(crate) fn on_gather_read(
         &mut self,
         ctx: &mut PgContext<'_>,
@@ -148,6 +177,7 @@ impl Pg {
         }
     }
 
+    /// A holder has replied to a read, or the call has expired.
     pub(super) fn on_fetched(
         &mut self,
         ctx: &mut PgContext<'_>,
@@ -156,9 +186,9 @@ impl Pg {
         data: Data,
     ) {
         let Some(mut gather) = self.coding.gathers.remove(&id) else { return };
-        let (fetch, code) = (&mut gather.fetches[fetch], ErrorCode::from_raw(reply.code));
-        let rows = fetch.part.len();
-        let is_whole = (data.crcs.len(), data.bytes.len()) == (rows, rows * BLOCK);
+        let fetch = &mut gather.fetches[fetch];
+        let code = ErrorCode::from_raw(reply.code);
+
         if matches!(code, ErrorCode::NotFound | ErrorCode::Io) {
             fetch.errors += 1;
             self.note_lost(ctx, &gather.object, fetch.stripe.shards[shard].id);
@@ -166,7 +196,11 @@ impl Pg {
         if fetch.data_crcs.is_empty() {
             fetch.data_crcs = reply.data_crcs;
         }
+
+        // The shard may have been decoded while this reply was late.
         if fetch.data(shard).is_none() {
+            let rows = fetch.part.len();
+            let is_whole = data.crcs.len() == rows && data.bytes.len() == rows * BLOCK;
             fetch.slots[shard] = match code {
                 ErrorCode::Ok if is_whole => Slot::Read(data),
                 _ if mutant!(AbsentShardZeroes) => {
@@ -176,6 +210,8 @@ impl Pg {
                 _ => Slot::Unreachable,
             };
         }
+
+        // Each shard had valid checksums, so nothing shows which of them is wrong.
         if !fetch.decode() {
             let text = format!("PG {}: the shards of {} do not match", self.id, gather.object);
             ctx.log(LogLevel::Error, text);
@@ -187,46 +223,45 @@ impl Pg {
 
     /// Queues the repair of a shard, and withdraws the layouts that count it as intact.
     fn note_lost(&mut self, ctx: &mut PgContext<'_>, user: &ObjectId, id: u64) {
-        let (coding, map) = (&mut *self.coding, stripes::load(ctx.store, user).unwrap_or_default());
-        let is_known = coding.backlog.get_mut(user.hash).is_some_and(|it| it.lost.contains(&id));
-        if !is_known && map.shards().any(|shard| shard.id == id) {
-            coding.backlog.note_repair(user.hash, 0, &[id]);
-            let running = coding.survey.iter_mut().map(|survey| &mut survey.census);
-            running.chain(&mut coding.census).for_each(|census| census.is_partial = true);
-            self.drop_deep_survey();
-            self.survey_soon(ctx.now);
-            self.recovery_changed(ctx);
+        let map = stripes::load(ctx.store, user).unwrap_or_default();
+        let is_named = map.shards().any(|shard| shard.id == id);
+        let is_known =
+            self.coding.backlog.get_mut(user.hash).is_some_and(|it| it.lost.contains(&id));
+
+        // A shard that the map has dropped during the read was deleted, not lost.
+        if !is_named || is_known {
+            return;
         }
+
+        // The stripe's other shards may be gone too, so the repair gets the first rank.
+        self.coding.backlog.note_repair(user.hash, 0, &[id]);
+        for census in self.coding.censuses() {
+            census.is_partial = true;
+        }
+
+        self.drop_deep_survey();
+        self.survey_soon(ctx.now);
+        self.recovery_changed(ctx);
     }
 
+    /// Requests what the gather needs next, and keeps it, or gives its owner the result.
     fn advance_gather(&mut self, ctx: &mut PgContext<'_>, id: u64, mut gather: Gather) {
         self.request_shards(ctx, id, &mut gather);
         for number in 0..gather.fetches.len() {
             if gather.fetches[number].next_part() {
-                let is_own = |it: &CallFor| matches!(*it, CallFor::Fetch { gather, fetch, .. } if (gather, fetch) == (id, number));
-                self.coding.calls.retain(|_, call| !is_own(&call.purpose));
+                self.drop_fetch_calls(id, number);
                 self.request_shards(ctx, id, &mut gather);
             }
         }
-        let mut open = gather.fetches.iter().filter(|fetch| !fetch.is_done()).peekable();
-        let is_done =
-            open.peek().is_none() && (gather.local.is_some() || gather.local_ranges.is_empty());
-        let failed = open.find(|fetch| fetch.has_failed());
+
+        let failed = gather.fetches.iter().find(|fetch| fetch.has_failed());
         match (gather.owner, failed) {
-            (_, None) if !is_done => drop(self.coding.gathers.insert(id, gather)),
+            (_, None) if !gather.is_done() => drop(self.coding.gathers.insert(id, gather)),
             (Owner::Job, None) => self.on_job_read(ctx, &gather),
             (Owner::Job, Some(_)) => self.fail_job(ctx),
-            (Owner::Op(op), None) => {
-                let read = self.pipeline.get(op).and_then(|op| op.wanted.get(gather.piece));
-                let Some(&ReadWanted { offset, length, .. }) = read else { return };
-                let (mut data, skip) = (gather.packed(), (offset % BLOCK_U64) as usize);
-                if data.bytes.len() as u64 != length {
-                    data =
-                        Data::checksummed(offset, data.bytes.slice(skip..skip + length as usize));
-                }
-                self.on_op_read(ctx, op, gather.piece, Ok(data));
-            }
+            (Owner::Op(op), None) => self.finish_op_read(ctx, op, &gather),
             (Owner::Op(op), Some(fetch)) => {
+                // The error leads to `handle_stall`, and never reaches the client.
                 let stall = self.stall(ctx, &gather.object, fetch);
                 self.coding.stalls.insert(op, stall);
                 let error = StoreError::NotFound { object: gather.object.to_string() };
@@ -235,21 +270,50 @@ impl Pg {
         }
     }
 
+    /// A late reply with the rows of an earlier part must not count for the next one.
+    fn drop_fetch_calls(&mut self, id: u64, number: usize) {
+        self.coding.calls.retain(|_, call| match call.purpose {
+            CallFor::Fetch { gather, fetch, .. } => gather != id || fetch != number,
+            _ => true,
+        });
+    }
+
+    /// Cuts the gathered blocks to the bytes that the operation has requested.
+    fn finish_op_read(&mut self, ctx: &mut PgContext<'_>, op: u64, gather: &Gather) {
+        let read = self.pipeline.get(op).and_then(|op| op.wanted.get(gather.piece));
+        let Some(&ReadWanted { offset, length, .. }) = read else { return };
+
+        let mut data = gather.packed();
+        if data.bytes.len() as u64 != length {
+            let skip = (offset % BLOCK_U64) as usize;
+            data = Data::checksummed(offset, data.bytes.slice(skip..skip + length as usize));
+        }
+        self.on_op_read(ctx, op, gather.piece, Ok(data));
+    }
+
+    /// Decides whether an operation whose fetch has failed waits, or gets an error.
     fn stall(&self, ctx: &PgContext<'_>, object: &ObjectId, fetch: &Fetch) -> Stall {
-        let (shards, k) = (&fetch.stripe.shards, fetch.stripe.k);
+        let Stripe { shards, k, .. } = &fetch.stripe;
+
+        // Absent shards are no loss if a job has replaced the stripe during the read. The same goes
+        // for a primary without a lease, whose successor may have deleted them.
         let map = stripes::load(ctx.store, object).unwrap_or_default();
-        // A former primary finds that the new one has deleted shards.
-        if map.stripes.iter().all(|it| it.shards != *shards) || !self.may_serve_reads(ctx) {
+        let is_replaced = map.stripes.iter().all(|stripe| stripe.shards != *shards);
+        if is_replaced || !self.may_serve_reads(ctx) {
             return Stall::Until(ctx.now + super::POLL, Needs::EarlierWrites);
         }
+
+        // Waiting helps only if the holders that may return would be enough.
         let left = fetch.count(|slot| *slot != Slot::Lost);
-        let may_suffice = left >= k || fetch.wanted.iter().all(|&at| fetch.slots[at] != Slot::Lost);
-        let awaited = fetch.slots.iter().position(|slot| *slot == Slot::Unreachable);
-        let Some(osd) = awaited.filter(|_| may_suffice).map(|at| shards[at].holder()) else {
+        let are_wanted_left = fetch.wanted.iter().all(|&at| fetch.slots[at] != Slot::Lost);
+        let unreachable = fetch.slots.iter().position(|slot| *slot == Slot::Unreachable);
+        let Some(awaited) = unreachable.filter(|_| left >= *k || are_wanted_left) else {
             return Stall::Failed(format!(
                 "{object} cannot be read: only {left} shards of a stripe are left, and {k} are needed"
             ));
         };
+
+        let osd = shards[awaited].holder();
         let pg = Some(self.id);
         let needs =
             if ctx.map.is_up(osd) { Needs::Answer { osd, pg } } else { Needs::OsdUp { osd, pg } };
@@ -271,21 +335,23 @@ impl Pg {
                 self.fail(ctx, op, ErrorCode::TryAgain, &format!("it would wait for {needs}"));
             }
             Some(Stall::Until(..)) => {
-                // Other clients go before a read, so that they can remove or overwrite the object.
-                let reader =
-                    self.pipeline.get(op).filter(|it| !it.write).map(|it| it.request.client);
-                let goes_first = |id: &&u64| {
-                    self.pipeline
-                        .get(**id)
-                        .zip(reader)
-                        .is_some_and(|(it, own)| it.request.client != own)
-                };
-                let waiting =
-                    self.pipeline.queue(head).into_iter().flat_map(|queue| &queue.waiting);
-                let place = waiting.take_while(goes_first).count();
+                let place = self.place_after_stall(op, head);
                 self.pipeline.queue_of(head).waiting.insert(place, op);
             }
         }
         true
+    }
+
+    /// Where a stalled operation returns to its object's queue. A write keeps the front. A read
+    /// lets other clients go first, so that they can remove or overwrite the object, but it stays
+    /// ahead of its own client's later requests.
+    fn place_after_stall(&self, op: u64, head: &ObjectId) -> usize {
+        let Some(read) = self.pipeline.get(op).filter(|op| !op.write) else { return 0 };
+        let Some(queue) = self.pipeline.queue(head) else { return 0 };
+
+        let is_of_another_client = |id: &&u64| {
+            self.pipeline.get(**id).is_some_and(|other| other.request.client != read.request.client)
+        };
+        queue.waiting.iter().take_while(is_of_another_client).count()
     }
 }

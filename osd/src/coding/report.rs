@@ -1,4 +1,4 @@
-//! What the primary tells of its shards.
+//! What the primary reports of its shards, to the monitors and to the operator.
 
 use crate::objects::stored::usable_version;
 use crate::pg::state::coding::Census;
@@ -10,13 +10,14 @@ use nacre_types::{Needs, OsdId};
 use nacre_wire::messages::PgStat;
 
 impl Pg {
+    /// The last census, if it covers every stripe.
     pub(super) fn census(&self) -> Option<&Census> {
         self.coding.census.as_ref().filter(|census| !census.is_partial)
     }
 
     /// Whether this primary has found every shard of a coded PG intact on its target.
     pub fn are_shards_clean(&self) -> bool {
-        self.census().is_some_and(|census| census.degraded + census.misplaced == 0)
+        self.census().is_some_and(Census::is_clean)
     }
 
     /// The statistics of the shard pool's PG, if there is one. `own` are those of this PG.
@@ -26,14 +27,19 @@ impl Pg {
         own: &PgStat,
         report: &mut ShardReport,
     ) -> Option<PgStat> {
-        let (id, coding) = (ctx.map.shard_pg(self.id)?, &self.coding);
+        let coding = &self.coding;
+        let id = ctx.map.shard_pg(self.id)?;
         let up = Vec::from_iter(ctx.map.pg(id)?.up.iter().map(|osd| osd.0));
+
+        // The monitors decide from the layouts which OSDs may go, so those are sent only if they
+        // are complete, and of the current osdmap. The counts are only shown, and may be older.
         let known = self.census().filter(|_| coding.epoch == ctx.epoch());
         if let Some(census) = known {
             report.pgs.entry(id.as_u64()).or_default().layouts.extend(census.layouts.clone());
         }
         let empty = Census::default();
         let census = coding.census.as_ref().unwrap_or(&empty);
+
         let profile = ctx.map.pool(self.id.pool)?.erasure();
         let is_undersized = profile.is_some_and(|profile| up.len() < profile.width() as usize);
         let is_working = coding.backlog.has_repairs();
@@ -50,7 +56,15 @@ impl Pg {
             (known.is_some() && self.are_shards_clean() && !is_undersized, "clean"),
             (coding.wants_deep_survey, "scrubbing+deep"),
         ];
-        let words = Vec::from_iter(words.into_iter().filter(|it| it.0).map(|it| it.1));
+        let words =
+            Vec::from_iter(words.into_iter().filter_map(|(is_so, word)| is_so.then_some(word)));
+
+        let waiting_for = if census.unfound > 0 {
+            Some(Needs::Unfound { objects: census.unfound, unseen: 0 })
+        } else {
+            too_full.map(|osd| Needs::Space(vec![osd]))
+        };
+
         Some(PgStat {
             pg: id.as_u64(),
             state: if self.is_active() { words.join("+") } else { "peering".into() },
@@ -64,11 +78,7 @@ impl Pg {
             unfound: census.unfound,
             last_scrub_ms: own.last_scrub_ms,
             last_deep_scrub_ms: own.last_deep_scrub_ms,
-            waiting_for: (census.unfound > 0)
-                .then_some(Needs::Unfound { objects: census.unfound, unseen: 0 })
-                .or(too_full.map(|osd| Needs::Space(vec![osd])))
-                .map(|needs| needs.to_string())
-                .unwrap_or_default(),
+            waiting_for: waiting_for.map(|needs| needs.to_string()).unwrap_or_default(),
             ..PgStat::default()
         })
     }
@@ -80,6 +90,7 @@ impl Pg {
             let status = if may_return(osd) { "osd is down" } else { "its shard is lost" };
             Source { osd: *osd, status: status.into() }
         };
+
         for (object, layout) in self.coding.census.iter().flat_map(|it| &it.unfound_users) {
             let version = usable_version(ctx.store, object).unwrap_or_default().to_string();
             let impossible = format!(
@@ -88,6 +99,7 @@ impl Pg {
                 layout.intact.len(),
                 layout.k
             );
+
             unfound.num_unfound += 1;
             unfound.objects.push(UnfoundObject {
                 object: object.to_string(),

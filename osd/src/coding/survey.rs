@@ -1,60 +1,78 @@
 //! Compares the maps of a PG with what the holders have, page by page.
+//!
+//! No index says where shards are, so a survey is how the primary learns of lost, misplaced and
+//! orphaned shards, and of data to code. It changes nothing itself: it fills the backlog and the
+//! suspects, and leaves a census for the reports. [`SurveyStage`] has the diagram.
 
 use super::{POLL, read, up_since};
 use crate::objects::ops::load_info;
 use crate::objects::stripes::{Rules, Shared, Sharers, key_at, plan, position};
-use crate::pg::state::coding::{CallFor, Census, Page, Survey};
+use crate::pg::state::coding::{
+    CallFor, Census, NamedShard, Page, RANK_LAST, ShardScrub, Survey, SurveyStage, shard_id,
+};
 use crate::pg::{Pg, PgContext};
 use nacre_erasure::Stripe;
 use nacre_erasure::messages::{Body, Layout, List, Read, Reply};
-use nacre_maps::{ErasureProfile, OsdMap};
+use nacre_maps::OsdMap;
 use nacre_store::StoreError;
 use nacre_types::{Instant, ObjectId, OsdId, buggify, mutant};
 use nacre_wire::{Data, ErrorCode};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The objects of a page, and the pause after it.
 const PAGE_OBJECTS: usize = 64;
 const PAGE_PAUSE: Duration = Duration::from_millis(20);
-/// A survey that only refreshes the result follows no sooner.
+/// A survey that only refreshes the census follows no sooner than this.
 const REPEAT_MIN: Duration = Duration::from_secs(3);
+/// The unreadable objects that a census lists by name. It counts all their stripes.
 const UNFOUND_USERS_MAX: usize = 1000;
 
+/// Which holders of a stripe have their shard. `lost` are the IDs that holders have failed to show.
 fn layout(map: &OsdMap, stripe: &Stripe, lost: &[u64]) -> Layout {
     let mut layout = Layout { k: stripe.k as u32, ..Layout::default() };
     for shard in &stripe.shards {
-        let is_intact = map.is_up(shard.holder()) && !lost.contains(&shard.id);
-        if is_intact { &mut layout.intact } else { &mut layout.lacking }.push(shard.osd);
+        if map.is_up(shard.holder()) && !lost.contains(&shard.id) {
+            layout.intact.push(shard.osd);
+        } else {
+            layout.lacking.push(shard.osd);
+        }
     }
+
     layout.intact.sort();
     layout.lacking.sort();
     layout
 }
 
 impl Census {
-    /// Counts a stripe. If it needs a repair, returns how many shards it can still lose.
-    fn count(&mut self, rules: &Rules, shared: &Shared<'_>, layout: Layout) -> Option<usize> {
+    /// Counts a stripe. If it needs a repair, returns the rank of that in the backlog.
+    fn count(&mut self, rules: &Rules, shared: &Shared<'_>, layout: Layout) -> Option<u64> {
         let is_current = shared.stripe.has_profile(rules.profile);
-        let is_placed = |osd: &&u32| is_current && rules.targets.contains(&OsdId(**osd));
-        let misplaced = layout.intact.len() - layout.intact.iter().filter(is_placed).count();
+        let is_placed = |osd: u32| is_current && rules.targets.contains(&OsdId(osd));
+        let misplaced = layout.intact.iter().filter(|&&osd| !is_placed(osd)).count();
+        let degraded = layout.lacking.len();
         let spare = layout.intact.len().checked_sub(shared.stripe.k);
+
         self.stripes += 1;
-        self.degraded += layout.lacking.len() as u64;
+        self.degraded += degraded as u64;
         self.misplaced += misplaced as u64;
         if spare.is_none() {
             self.unfound += 1;
             let users = shared.users.iter().take(UNFOUND_USERS_MAX - self.unfound_users.len());
             self.unfound_users.extend(users.map(|&user| (user.clone(), layout.clone())));
         }
-        let (is_whole, last) = (layout.lacking.is_empty(), ErasureProfile::WIDTH_MAX as usize);
         self.layouts.insert(layout);
-        if is_whole { (misplaced > 0).then_some(last) } else { Some(spare.unwrap_or(last)) }
+
+        match spare {
+            _ if degraded == 0 && misplaced == 0 => None,
+            Some(spare) if degraded > 0 => Some(spare as u64),
+            // A move is not urgent, and a stripe with too few shards will probably fail again.
+            _ => Some(RANK_LAST),
+        }
     }
 }
 
 impl Pg {
-    /// Has the result refreshed. That takes at most a tenth of the time.
+    /// Requests a new census, late enough that surveys take at most a tenth of the time.
     pub(super) fn survey_soon(&mut self, now: Instant) {
         self.survey_within(now, REPEAT_MIN.max(self.coding.survey_took * 10));
     }
@@ -67,17 +85,21 @@ impl Pg {
 
     /// A scrub has compared the replicas, and the shards are next.
     pub(crate) fn scrub_shards(&mut self, now: Instant, is_deep: bool) {
-        if self.coding.rules.is_some() {
-            if is_deep {
-                self.drop_deep_survey();
-            }
-            self.coding.wants_deep_survey |= is_deep;
-            self.coding.survey_at = Some(now);
-            self.coding.wake(now);
+        if self.coding.rules.is_none() {
+            return;
         }
+
+        // A deep survey that is running has read some shards before this scrub was requested.
+        if is_deep {
+            self.drop_deep_survey();
+            self.coding.wants_deep_survey = true;
+        }
+        self.coding.survey_at = Some(now);
+        self.coding.wake(now);
     }
 
-    /// An OSD that is no target says that it has shards.
+    /// An OSD that is no target says that it has shards. If no map names them, a survey would not
+    /// ask it otherwise.
     pub(crate) fn on_stray_shards(&mut self, ctx: &mut PgContext<'_>, osd: OsdId) {
         self.follow_map(ctx);
         if self.coding.rules.is_some() && !self.coding.holders.contains_key(&osd) {
@@ -86,95 +108,107 @@ impl Pg {
         }
     }
 
+    /// Adds a new stripe to the layouts, so that they cover every stripe between two surveys.
     pub(super) fn note_layout(&mut self, ctx: &PgContext<'_>, stripe: &Stripe) {
-        let coding = &mut *self.coding;
-        let running = coding.survey.iter_mut().map(|survey| &mut survey.census);
-        for census in running.chain(&mut coding.census) {
+        for census in self.coding.censuses() {
             census.layouts.insert(layout(&ctx.map, stripe, &[]));
         }
     }
 
     pub(super) fn drop_survey(&mut self) {
-        self.drop_page();
+        self.drop_page_calls();
         self.coding.survey = None;
     }
 
-    /// It takes long, so a result that is needed now must not wait for it.
+    /// A deep survey takes long, so a census that is needed now must not wait for its end.
     pub(super) fn drop_deep_survey(&mut self) {
         if self.coding.survey.as_ref().is_some_and(|survey| survey.is_deep) {
             self.drop_survey();
         }
     }
 
-    fn drop_page(&mut self) {
-        self.coding.survey.iter_mut().for_each(|survey| survey.page = None);
+    /// Late replies must not count for another page.
+    fn drop_page_calls(&mut self) {
         let is_own = |purpose: &CallFor| matches!(purpose, CallFor::List(_) | CallFor::Scrub(_));
         self.coding.calls.retain(|_, call| !is_own(&call.purpose));
     }
 
+    /// Takes every step that is possible now, but at most one page.
     pub(super) fn advance_survey(
         &mut self,
         ctx: &mut PgContext<'_>,
         rules: &Rules,
     ) -> Result<(), StoreError> {
         let Some(mut survey) = self.coding.survey.take().or_else(|| self.begin_survey(ctx)) else {
-            self.coding.survey_at.into_iter().for_each(|at| self.coding.wake(at));
+            if let Some(at) = self.coding.survey_at {
+                self.coding.wake(at);
+            }
             return Ok(());
         };
-        if survey.page.is_none() && !survey.left.is_empty() && ctx.now >= survey.next_page_at {
-            survey.page = Some(self.begin_page(ctx, rules, &mut survey)?);
+
+        if matches!(*survey.stage(), SurveyStage::Paused { until } if ctx.now >= until) {
+            let page = self.begin_page(ctx, rules, &mut survey)?;
+            survey.enter(SurveyStage::Comparing(page));
         }
-        if let Some(mut page) = survey.page.take_if(|page| page.calls == 0) {
-            if let Some((shard, read)) = page.to_scrub.pop() {
-                self.call(ctx, shard.holder(), (read, Data::default()), CallFor::Scrub(shard.id));
-                survey.page = Some(Page { calls: 1, ..page });
+
+        if let Some(page) = survey.page().filter(|page| page.calls == 0) {
+            // One read at a time keeps a deep survey from competing with clients.
+            if let Some(ShardScrub { id, holder, read }) = page.to_scrub.pop() {
+                self.call(ctx, holder, (Body::Read(read), Data::default()), CallFor::Scrub(id));
+                page.calls += 1;
             } else {
-                (survey.left.start, survey.next_page_at) = (page.end, ctx.now + PAGE_PAUSE);
-                survey.seen = self.log.head();
-                self.end_page(ctx, rules, page, &mut survey.census)?;
+                let page = std::mem::take(page);
+                self.end_page(ctx, rules, page, &mut survey)?;
             }
         }
-        if survey.left.is_empty() && survey.seen <= self.writes.committed_to() {
-            self.end_survey(ctx, survey);
-            return Ok(());
-        }
-        if survey.page.is_none() {
-            self.coding.wake(ctx.now + PAGE_PAUSE);
+
+        match *survey.stage() {
+            SurveyStage::Committing { seen } if seen <= self.writes.committed_to() => {
+                self.end_survey(ctx, survey);
+                return Ok(());
+            }
+            SurveyStage::Paused { .. } | SurveyStage::Committing { .. } => {
+                self.coding.wake(ctx.now + PAGE_PAUSE);
+            }
+            // The next reply brings a turn.
+            SurveyStage::Comparing(_) => {}
         }
         self.coding.survey = Some(survey);
         Ok(())
     }
 
+    /// `None` if no survey is due.
     fn begin_survey(&mut self, ctx: &PgContext<'_>) -> Option<Survey> {
         self.coding.survey_at.take_if(|at| *at <= ctx.now)?;
+
         let (first, end) = ObjectId::pg_key_range(self.id, self.pg_num);
         let number = |key: Vec<u8>| key.into_iter().fold(0, |all, byte| all << 8 | u64::from(byte));
         let base = number(key_at(self.id.pool, 0));
-        Some(Survey {
-            began: ctx.now,
-            // A deep survey is slow, so it does not delay the first result.
-            is_deep: self.coding.wants_deep_survey && self.census().is_some(),
-            left: number(first) - base..number(end) - base,
-            next_page_at: ctx.now,
-            page: None,
-            seen: self.log.head(),
-            census: Census::default(),
-        })
+        let positions = number(first) - base..number(end) - base;
+
+        // A deep survey is slow, so a quick one first gives the monitors a census.
+        let is_deep = self.coding.wants_deep_survey && self.census().is_some();
+        Some(Survey::new(ctx.now, is_deep, positions))
     }
 
     fn end_survey(&mut self, ctx: &mut PgContext<'_>, survey: Survey) {
         let mut lacking = survey.census.layouts.iter().flat_map(|layout| &layout.lacking);
-        let are_all_up = lacking.all(|&osd| ctx.map.is_up(OsdId(osd)));
+        let are_holders_up = lacking.all(|&osd| ctx.map.is_up(OsdId(osd)));
+
+        // A deep scrub counts only if every shard was read. Otherwise it is repeated as soon as a
+        // quick survey finds all holders up.
         if survey.is_deep {
-            (self.coding.wants_deep_survey, self.coding.owes_deep_survey) = (false, !are_all_up);
-            if are_all_up {
+            self.coding.wants_deep_survey = false;
+            self.coding.owes_deep_survey = !are_holders_up;
+            if are_holders_up {
                 self.info.history.last_deep_scrub_ms = ctx.wall_ms;
                 self.store_scrub_times(ctx);
             }
         } else {
             self.coding.survey_took = ctx.now.since(survey.began);
-            self.coding.wants_deep_survey |= self.coding.owes_deep_survey && are_all_up;
+            self.coding.wants_deep_survey |= self.coding.owes_deep_survey && are_holders_up;
         }
+
         if survey.census.is_partial || self.coding.wants_deep_survey {
             self.survey_soon(ctx.now);
         }
@@ -182,7 +216,7 @@ impl Pg {
         self.recovery_changed(ctx);
     }
 
-    /// `None` if a map is damaged, which is then reported.
+    /// The objects of a hash with their maps. `None` if a map is damaged, which is then reported.
     pub(super) fn sharers(
         &mut self,
         ctx: &mut PgContext<'_>,
@@ -190,7 +224,8 @@ impl Pg {
     ) -> Result<Option<Sharers>, StoreError> {
         match Sharers::load(ctx.store, self.id.pool, hash) {
             Err(StoreError::Corrupt(why)) => {
-                let [first, end] = [0, 1].map(|more| key_at(self.id.pool, position(hash) + more));
+                let first = key_at(self.id.pool, position(hash));
+                let end = key_at(self.id.pool, position(hash) + 1);
                 for object in ctx.store.list(&first, true, &end, 1)? {
                     self.note_inconsistent(ctx, &object, &why);
                 }
@@ -200,6 +235,7 @@ impl Pg {
         }
     }
 
+    /// Reads the maps of the next hashes, and asks every holder for its shards of those.
     fn begin_page(
         &mut self,
         ctx: &mut PgContext<'_>,
@@ -209,51 +245,72 @@ impl Pg {
         let most = if buggify("erasure: small survey page") { 2 } else { PAGE_OBJECTS };
         let [first, end] = [survey.left.start, survey.left.end].map(|at| key_at(self.id.pool, at));
         let mut objects = ctx.store.list(&first, true, &end, most)?;
+
+        // A page ends between two hashes, so that it has all users of its stripes.
         let end = objects.get(most - 1).map_or(survey.left.end, |last| position(last.hash) + 1);
+        let mut page = Page { end, ..Page::default() };
         objects.dedup_by_key(|object| object.hash);
+
+        // An object that this OSD misses may have stripes that no map here shows.
         survey.census.is_partial |= !self.missing.is_empty();
-        let (hashes, to_scrub) = Default::default();
-        let mut page = Page { end, hashes, named: BTreeMap::new(), to_scrub, calls: 0 };
         for hash in objects.into_iter().map(|object| object.hash) {
             let Some(sharers) = self.sharers(ctx, hash)? else {
                 survey.census.is_partial = true;
                 continue;
             };
-            for Shared { stripe, users } in sharers.stripes() {
-                for shard in &stripe.shards {
-                    page.named.insert(shard.id, (*shard, mutant!(LostShardUnnoticed)));
-                    self.coding.holders.insert(shard.holder(), up_since(&ctx.map, shard.holder()));
-                    if survey.is_deep && ctx.map.is_up(shard.holder()) {
-                        let all =
-                            read::request(users[0], rules.shard_pool, shard, &(0..stripe.rows()));
-                        page.to_scrub.push((*shard, Body::Read(Read { is_scrub: true, ..all })));
-                    }
-                }
+            for shared in sharers.stripes() {
+                self.expect_shards(ctx, rules, &mut page, &shared, survey.is_deep);
             }
             page.hashes.push((hash, sharers));
         }
+
         let [after, end] = [survey.left.start, end].map(|at| key_at(rules.shard_pool, at));
-        for (osd, _) in self.coding.holders.clone().into_iter().filter(|(_, up)| up.is_some()) {
+        let up = self.coding.holders.iter().filter(|(_, up_since)| up_since.is_some());
+        for osd in Vec::from_iter(up.map(|(&osd, _)| osd)) {
             self.list_shards(ctx, osd, List { after: after.clone(), end: end.clone() });
             page.calls += 1;
         }
         Ok(page)
     }
 
+    /// Adds the shards of a stripe to a page. Each counts as lost until its holder lists it.
+    fn expect_shards(
+        &mut self,
+        ctx: &PgContext<'_>,
+        rules: &Rules,
+        page: &mut Page,
+        Shared { stripe, users }: &Shared<'_>,
+        is_deep: bool,
+    ) {
+        for &shard in &stripe.shards {
+            let holder = shard.holder();
+            page.named
+                .insert(shard.id, NamedShard { shard, is_intact: mutant!(LostShardUnnoticed) });
+            self.coding.holders.insert(holder, up_since(&ctx.map, holder));
+
+            if is_deep && ctx.map.is_up(holder) {
+                let whole = read::request(users[0], rules.shard_pool, &shard, &(0..stripe.rows()));
+                let read = Read { is_scrub: true, ..whole };
+                page.to_scrub.push(ShardScrub { id: shard.id, holder, read });
+            }
+        }
+    }
+
     fn list_shards(&mut self, ctx: &mut PgContext<'_>, osd: OsdId, list: List) {
         self.call(ctx, osd, (Body::List(list.clone()), Data::default()), CallFor::List(list));
     }
 
-    /// The page whose call has got a reply. If that says nothing about shards, it starts over.
+    /// The page whose call has got a reply. A reply that says nothing about shards, such as a
+    /// timeout, must not make them count as lost. The page then starts over, and this is `None`.
     fn replied_page(&mut self, ctx: &mut PgContext<'_>, is_usable: bool) -> Option<&mut Page> {
         self.kick(ctx);
+        self.coding.survey.as_mut()?.page()?.calls -= 1;
+
         if !is_usable {
-            self.drop_page();
+            self.drop_page_calls();
+            self.coding.survey.as_mut()?.enter(SurveyStage::Paused { until: ctx.now + POLL });
         }
-        let survey = self.coding.survey.as_mut()?;
-        survey.next_page_at = ctx.now + POLL;
-        survey.page.iter_mut().for_each(|page| page.calls -= 1);
-        survey.page.as_mut()
+        self.coding.survey.as_mut()?.page()
     }
 
     pub(super) fn on_listed(
@@ -264,68 +321,95 @@ impl Pg {
         reply: Reply,
     ) {
         let Some(page) = self.replied_page(ctx, reply.code == ErrorCode::Ok as i32) else { return };
+
+        // The maps of this page say nothing about a shard outside its range.
         let mut unnamed = Vec::new();
-        // The maps of this PG say nothing about a shard outside its range.
         for listed in reply.listed.iter().filter(|it| it.key > list.after && it.key < list.end) {
             let Some(object) = ObjectId::from_key(&listed.key) else { continue };
-            match page.named.get_mut(&object.snap.0).filter(|(shard, _)| shard.holder() == from) {
-                Some((shard, is_intact)) => *is_intact = listed.digest == Some(shard.digest),
+            match page.named.get_mut(&shard_id(&object)).filter(|it| it.shard.holder() == from) {
+                Some(named) => named.is_intact = listed.digest == Some(named.shard.digest),
                 None => unnamed.push(object),
             }
         }
+
+        // A listing goes on only if it has advanced, so that a faulty holder cannot repeat a part.
         if let Some(last) = reply.listed.last().filter(|it| reply.has_more && it.key > list.after) {
             page.calls += 1;
             self.list_shards(ctx, from, List { after: last.key.to_vec(), ..list });
         }
-        unnamed.iter().for_each(|shard| self.suspect(shard, shard.snap.0, from));
+
+        // These may also have been uploaded since the page began. The check of suspects sees that.
+        for shard in &unnamed {
+            self.suspect(shard, shard_id(shard), from);
+        }
     }
 
     pub(super) fn on_scrubbed(&mut self, ctx: &mut PgContext<'_>, id: u64, code: ErrorCode) {
         let is_usable = matches!(code, ErrorCode::Ok | ErrorCode::NotFound | ErrorCode::Io);
-        let named = self.replied_page(ctx, is_usable).and_then(|page| page.named.get_mut(&id));
-        named.into_iter().for_each(|(_, is_intact)| *is_intact &= code == ErrorCode::Ok);
+        let Some(page) = self.replied_page(ctx, is_usable) else { return };
+        if let Some(named) = page.named.get_mut(&id) {
+            named.is_intact &= code == ErrorCode::Ok;
+        }
     }
 
+    /// All holders have replied: counts the page's stripes, and queues the jobs that they need.
     fn end_page(
         &mut self,
         ctx: &mut PgContext<'_>,
         rules: &Rules,
         page: Page,
-        census: &mut Census,
+        survey: &mut Survey,
     ) -> Result<(), StoreError> {
         for (hash, mut sharers) in page.hashes {
             let shards = sharers.0.iter().flat_map(|(_, map)| map.shards());
-            let lost = shards.filter(|it| ctx.map.is_up(it.holder()) && !page.named[&it.id].1);
+            let lost =
+                shards.filter(|it| ctx.map.is_up(it.holder()) && !page.named[&it.id].is_intact);
             let lost = Vec::from_iter(lost.map(|shard| shard.id));
-            // They may have been dropped and deleted since the page began.
+
+            // They may have been dropped and deleted since the page began, so the maps are read
+            // again.
             if !lost.is_empty() {
                 sharers = self.sharers(ctx, hash)?.unwrap_or(sharers);
             }
             if !self.missing.is_empty() && self.misses_hash(hash) {
-                census.is_partial = true;
+                survey.census.is_partial = true;
                 continue;
             }
-            let count =
-                |it: &Shared<'_>| census.count(rules, it, layout(&ctx.map, &it.stripe, &lost));
-            let spare = sharers.stripes().iter().filter_map(count).min();
-            if matches!(
-                plan(ctx.store, (&ctx.map, rules), &sharers, &lost),
-                Ok(None) | Err(StoreError::Corrupt(_))
-            ) {
+
+            let count = |shared: &Shared<'_>| {
+                survey.census.count(rules, shared, layout(&ctx.map, &shared.stripe, &lost))
+            };
+            let repair_rank = sharers.stripes().iter().filter_map(count).min();
+
+            // After any other error of the store, the job plans again and reports it.
+            let planned = plan(ctx.store, &ctx.map, rules, &sharers, &lost);
+            if matches!(planned, Ok(None) | Err(StoreError::Corrupt(_))) {
                 continue;
             }
-            if let Some(spare) = spare {
-                self.coding.backlog.note_repair(hash, spare, &lost);
+            if let Some(rank) = repair_rank {
+                self.coding.backlog.note_repair(hash, rank, &lost);
             } else if self.coding.backlog.get_mut(hash).is_none() {
-                let infos = sharers.0.iter().filter_map(|(it, _)| load_info(ctx.store, it).ok()?);
-                let age =
-                    ctx.wall_ms.saturating_sub(infos.map(|it| it.modified_ms).max().unwrap_or(0));
-                let idle =
-                    ctx.map.pool(self.id.pool).map_or(Duration::ZERO, |it| it.erasure_idle());
-                let left = idle.saturating_sub(Duration::from_millis(age));
-                self.coding.backlog.set_due(hash, ctx.now + left);
+                let due = ctx.now + self.time_until_idle(ctx, &sharers);
+                self.coding.backlog.set_due(hash, due);
             }
         }
+
+        survey.left.start = page.end;
+        survey.enter(if survey.left.is_empty() {
+            SurveyStage::Committing { seen: self.log.head() }
+        } else {
+            SurveyStage::Paused { until: ctx.now + PAGE_PAUSE }
+        });
         Ok(())
+    }
+
+    /// How long it takes until none of these objects has been written for the pool's idle time.
+    fn time_until_idle(&self, ctx: &PgContext<'_>, sharers: &Sharers) -> Duration {
+        let infos = sharers.0.iter().filter_map(|(object, _)| load_info(ctx.store, object).ok()?);
+        let modified_ms = infos.map(|info| info.modified_ms).max().unwrap_or(0);
+        let age = Duration::from_millis(ctx.wall_ms.saturating_sub(modified_ms));
+
+        let idle = ctx.map.pool(self.id.pool).map_or(Duration::ZERO, |pool| pool.erasure_idle());
+        idle.saturating_sub(age)
     }
 }

@@ -1,74 +1,139 @@
 //! The last step of a job: the objects that still have what it has read get new maps.
+//!
+//! Clients have gone on writing since the job's read, so the maps are loaded again. Each object
+//! changes in an ordinary logged write, which keeps the version that clients see.
 
 use super::slice;
 use crate::log::Entry;
 use crate::objects::ops::{INFO_ATTR, load_versioned};
 use crate::objects::stripes::{self, Plan, Recode, Sharers};
-use crate::pg::state::coding::{Job, Owner};
+use crate::pg::state::coding::{JobStage, Owner};
 use crate::pg::{Pg, PgContext, Readiness};
-use nacre_erasure::{Blocks, Stripe};
+use nacre_erasure::{Blocks, Stripe, StripeMap};
 use nacre_store::StoreError;
-use nacre_types::{EVersion, ObjectId, mutant, reached};
-use nacre_wire::Transaction;
+use nacre_types::{BLOCK, EVersion, ObjectId, mutant, reached};
 use nacre_wire::messages::LogKind;
 use nacre_wire::op::Extent;
+use nacre_wire::{Data, Transaction};
 
-/// The objects to whose replicas one job writes blocks.
+/// The objects to whose replicas one job writes blocks. Further jobs serve the other users.
 const COPIES_MAX: usize = 4;
 
-/// What happens to one object, with the range of its replicas that changes.
-type Switch = (ObjectId, Transaction, Option<Extent>);
+/// What happens to one object.
+struct Switch {
+    object: ObjectId,
+    transaction: Transaction,
+    /// The range of its replicas that changes, which recovery has to copy.
+    extent: Option<Extent>,
+}
+
+/// What a job has made of its blocks.
+#[derive(Clone, Copy)]
+enum Output<'a> {
+    Stripe(&'a Stripe),
+    Replicas(&'a Data),
+}
+
+/// Removes the stripes that a recode replaces from a map, and returns the blocks that they served.
+/// A stripe stays if the object uses a block of it that the job has not read.
+fn take_sources(map: &mut StripeMap, recode: &Recode) -> Blocks {
+    let is_replaced = |own: &mut Stripe| {
+        recode
+            .stripes
+            .iter()
+            .any(|read| read.shards == own.shards && (own.used - read.used).is_empty())
+    };
+    map.stripes.extract_if(.., is_replaced).fold(Blocks::default(), |all, stripe| all | stripe.used)
+}
+
+/// The range from the first of some blocks to the last.
+fn span(window: u32, blocks: Blocks) -> Option<Extent> {
+    let (offset, end) = blocks.ranges(window).reduce(|(offset, _), (_, end)| (offset, end))?;
+    Some(Extent { offset, length: end - offset })
+}
 
 impl Pg {
     /// Returns false if an object cannot be written now. Then none has changed.
     pub(super) fn switch_maps(&mut self, ctx: &mut PgContext<'_>) -> Result<bool, StoreError> {
         let Some(job) = &self.coding.job else { return Ok(true) };
         let sharers = Sharers::load(ctx.store, self.id.pool, job.hash)?;
-        let new = self.coding.uploads.get(&Owner::Job).and_then(|upload| upload.stripes.first());
-        let (switches, moved) = match (&job.plan, new) {
-            (Plan::Recode(recode), _) => (self.recoded(ctx, (job, recode), sharers, new)?, 0),
-            (Plan::Replace { stripe, moves, .. }, Some(new)) => {
-                (self.replaced(sharers, stripe, new), moves.len() * stripe.rows())
-            }
-            (Plan::Replace { .. }, None) => return Ok(true),
+        let output = match job.stage() {
+            JobStage::Buffered(data) => Output::Replicas(data),
+            _ => Output::Stripe(self.stripe_of_job()),
         };
-        if switches.iter().any(|(it, ..)| self.ready_to_write(ctx, &it.head()) != Readiness::Ready)
+
+        let mut moved_blocks = 0;
+        let switches = match &job.plan {
+            Plan::Recode(recode) => self.recoded(ctx, recode, job.read_at, sharers, output)?,
+            Plan::Replace { stripe, moves, .. } => {
+                moved_blocks = moves.len() * stripe.rows();
+                self.replaced(sharers, stripe, self.stripe_of_job())
+            }
+        };
+
+        // If only some users switched, the old and the new stripe would both have to be kept.
+        if switches.iter().any(|it| self.ready_to_write(ctx, &it.object.head()) != Readiness::Ready)
         {
             return Ok(false);
         }
-        self.recovery.recovered_bytes += (moved * nacre_types::BLOCK) as u64;
-        for (object, mut t, extent) in switches {
-            let Some((info, shown)) = load_versioned(ctx.store, &object)? else { continue };
-            let version = self.next_version(ctx);
-            let entry = Entry {
-                modified_ms: ctx.wall_ms,
-                extents: extent.into_iter().collect(),
-                whole: false,
-                omap_changed: false,
-                ..Entry::new(LogKind::Modify, object.clone(), version, info.version())
-            };
-            t.set_attr(&object, INFO_ATTR, info.numbered(version).to_attr_with(shown));
-            self.replicate(ctx, object.head(), t, vec![entry.encode()], None);
+
+        self.recovery.recovered_bytes += (moved_blocks * BLOCK) as u64;
+        for switch in switches {
+            self.log_switch(ctx, switch)?;
         }
         Ok(true)
     }
 
-    fn replaced(&self, sharers: Sharers, old: &Stripe, new: &Stripe) -> Vec<Switch> {
-        reached("erasure: shards replaced");
-        let switches = sharers.0.into_iter().filter_map(|(object, mut map)| {
-            map.stripes.iter_mut().find(|it| it.shards == old.shards)?.shards = new.shards.clone();
-            let mut t = Transaction::new(self.id);
-            stripes::save(&mut t, &object, &map);
-            Some((object, t, None))
-        });
-        switches.collect()
+    fn stripe_of_job(&self) -> &Stripe {
+        let upload = self.coding.uploads.get(&Owner::Job).expect("E3: a new stripe is pinned");
+        assert!(upload.is_durable(), "E2: a stripe enters a map only when it is durable");
+        &upload.stripes[0]
     }
 
-    /// The replicated blocks that nothing has written since `read_at`.
+    fn log_switch(&mut self, ctx: &mut PgContext<'_>, switch: Switch) -> Result<(), StoreError> {
+        let Switch { object, mut transaction, extent } = switch;
+        let Some((info, shown)) = load_versioned(ctx.store, &object)? else { return Ok(()) };
+
+        let version = self.next_version(ctx);
+        let entry = Entry {
+            modified_ms: ctx.wall_ms,
+            extents: extent.into_iter().collect(),
+            whole: false,
+            omap_changed: false,
+            ..Entry::new(LogKind::Modify, object.clone(), version, info.version())
+        };
+
+        transaction.set_attr(&object, INFO_ATTR, info.numbered(version).to_attr_with(shown));
+        self.replicate(ctx, object.head(), transaction, vec![entry.encode()], None);
+        Ok(())
+    }
+
+    /// E3: `new` keeps some IDs of `old`, so it enters only maps that name those now. If none does,
+    /// they may have been deleted already.
+    fn replaced(&self, sharers: Sharers, old: &Stripe, new: &Stripe) -> Vec<Switch> {
+        reached("erasure: shards replaced");
+
+        let mut switches = Vec::new();
+        for (object, mut map) in sharers.0 {
+            let Some(stripe) = map.stripes.iter_mut().find(|it| it.shards == old.shards) else {
+                continue;
+            };
+            stripe.shards = new.shards.clone();
+
+            let mut transaction = Transaction::new(self.id);
+            stripes::save(&mut transaction, &object, &map);
+            switches.push(Switch { object, transaction, extent: None });
+        }
+        switches
+    }
+
+    /// The replicated blocks that nothing has written since `read_at`. If the log cannot tell,
+    /// there are none.
     fn unwritten(&self, recode: &Recode, read_at: EVersion) -> Blocks {
         let Some(changes) = self.log.changes_of(&recode.user, read_at) else {
             return Blocks::default();
         };
+
         let mut blocks = recode.replicated;
         for entry in changes {
             if entry.whole || entry.kind != LogKind::Modify {
@@ -85,45 +150,57 @@ impl Pg {
     fn recoded(
         &self,
         ctx: &PgContext<'_>,
-        (job, recode): (&Job, &Recode),
+        recode: &Recode,
+        read_at: EVersion,
         sharers: Sharers,
-        new: Option<&Stripe>,
+        output: Output<'_>,
     ) -> Result<Vec<Switch>, StoreError> {
-        let (window, all, unwritten) =
-            (recode.window, recode.blocks(), self.unwritten(recode, job.read_at));
+        let window = recode.window;
+        let packed = recode.blocks();
+        let unwritten = self.unwritten(recode, read_at);
+
         let mut switches = Vec::new();
         for (object, mut map) in sharers.0 {
-            let mut changed = unwritten;
+            // Another object has the content that was read only where it shares the disk blocks.
+            let mut replicated = unwritten;
             if object != recode.user && !unwritten.is_empty() {
                 let shared = ctx.store.shared_ranges(&recode.user, &object)?;
-                changed = unwritten & Blocks::inside(window, shared.iter());
+                replicated = unwritten & Blocks::inside(window, shared.iter());
             }
-            let is_taken = |own: &mut Stripe| {
-                let mut sources = recode.stripes.iter();
-                sources.any(|it| it.shards == own.shards && (own.used - it.used).is_empty())
-            };
-            let used = map.stripes.extract_if(.., is_taken).fold(changed, |all, it| all | it.used);
-            let mut t = Transaction::new(self.id);
-            match (new, &job.data) {
-                _ if used.is_empty() => continue,
-                (Some(new), _) => {
-                    reached(["erasure: recoded", "erasure: shared"][switches.len().min(1)]);
+
+            // A write takes its blocks out of the map, so those that are left are unchanged too.
+            let used = replicated | take_sources(&mut map, recode);
+            if used.is_empty() {
+                continue;
+            }
+
+            let mut transaction = Transaction::new(self.id);
+            let extent = match output {
+                Output::Stripe(new) => {
+                    reached(if switches.is_empty() {
+                        "erasure: recoded"
+                    } else {
+                        "erasure: shared"
+                    });
                     map.stripes.push(Stripe { used, ..new.clone() });
-                    changed.ranges(window).for_each(|(at, end)| t.zero(&object, at, end - at));
-                }
-                (None, Some(data)) if switches.len() < COPIES_MAX => {
-                    reached("erasure: written to the replicas");
-                    changed = used;
-                    for (run, (at, _)) in used.runs().zip(used.ranges(window)) {
-                        t.write(&object, at, slice(data, all.rank(run.start)..all.rank(run.end)));
+                    for (start, end) in replicated.ranges(window) {
+                        transaction.zero(&object, start, end - start);
                     }
+                    span(window, replicated)
                 }
-                (None, _) => break,
-            }
-            stripes::save(&mut t, &object, &map);
-            let span = changed.ranges(window).reduce(|first, last| (first.0, last.1));
-            let extent = span.map(|(offset, end)| Extent { offset, length: end - offset });
-            switches.push((object, t, extent));
+                Output::Replicas(_) if switches.len() >= COPIES_MAX => break,
+                Output::Replicas(data) => {
+                    reached("erasure: written to the replicas");
+                    for (run, (start, _)) in used.runs().zip(used.ranges(window)) {
+                        let blocks = packed.rank(run.start)..packed.rank(run.end);
+                        transaction.write(&object, start, slice(data, blocks));
+                    }
+                    span(window, used)
+                }
+            };
+
+            stripes::save(&mut transaction, &object, &map);
+            switches.push(Switch { object, transaction, extent });
         }
         Ok(switches)
     }

@@ -2,7 +2,7 @@
 
 mod plan;
 
-pub(crate) use plan::{Plan, Recode, Rules, plan};
+pub(crate) use plan::{Move, Plan, Recode, Rules, plan};
 
 use bytes::Bytes;
 use nacre_erasure::{STRIPES_ATTR, Stripe, StripeMap};
@@ -23,6 +23,7 @@ pub(crate) fn load(store: &dyn ObjectStore, object: &ObjectId) -> Result<StripeM
         .ok_or_else(|| StoreError::Corrupt(format!("the stripe map of {object} does not decode")))
 }
 
+/// An empty map is stored as no xattr, so that the object is plainly replicated again.
 pub(crate) fn save(t: &mut Transaction, object: &ObjectId, map: &StripeMap) {
     match map.stripes.is_empty() {
         true => t.remove_attrs(object, vec![Bytes::from_static(STRIPES_ATTR.as_bytes())]),
@@ -52,13 +53,15 @@ pub(crate) struct Shared<'a> {
 
 impl Sharers {
     pub fn load(store: &dyn ObjectStore, pool: PoolId, hash: u32) -> Result<Sharers, StoreError> {
-        let (first, end) = (key_at(pool, position(hash)), key_at(pool, position(hash) + 1));
+        let first = key_at(pool, position(hash));
+        let end = key_at(pool, position(hash) + 1);
         let objects = store.list(&first, true, &end, usize::MAX >> 1)?;
+
         let with_map = |object| load(store, &object).map(|map| (object, map));
         objects.into_iter().map(with_map).collect::<Result<_, _>>().map(Sharers)
     }
 
-    /// Each stripe once.
+    /// Each stripe once, however many objects use it.
     pub fn stripes(&self) -> Vec<Shared<'_>> {
         let mut all = BTreeMap::new();
         for (object, map) in &self.0 {

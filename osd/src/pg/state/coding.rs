@@ -1,15 +1,21 @@
 //! What the primary of a coded PG remembers. None of it outlives the interval.
 
 mod backlog;
+mod garbage;
+mod job;
+mod survey;
 
-pub(crate) use backlog::Backlog;
+pub(crate) use backlog::{Backlog, RANK_LAST, is_rebuild};
+pub(crate) use garbage::{Batch, BatchStage, Garbage, HeldShard, shard_id};
+pub(crate) use job::{Job, JobStage};
+pub(crate) use survey::{Census, NamedShard, Page, ShardScrub, Survey, SurveyStage};
 
-use crate::objects::stripes::{Plan, Rules, Sharers};
-use nacre_erasure::messages::{Body, Layout, List};
+use crate::objects::stripes::Rules;
+use nacre_erasure::messages::{Body, List};
 use nacre_erasure::{Piece, Shard, Stripe};
-use nacre_types::{EVersion, Epoch, Instant, Needs, ObjectId, OsdId};
+use nacre_types::{Epoch, Instant, Needs, ObjectId, OsdId};
 use nacre_wire::Data;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -22,43 +28,50 @@ pub(crate) struct Coding {
     /// The OSDs that have or get shards, each with the epoch since which it is up.
     pub holders: BTreeMap<OsdId, Option<Epoch>>,
     pub calls: BTreeMap<u64, Call>,
+    /// When background work goes on.
+    pub wake_at: Option<Instant>,
+
     pub gathers: BTreeMap<u64, Gather>,
+    /// About the median time that the read of a shard takes.
     pub usual_read: Duration,
-    /// The shards of these are pinned.
+    /// The operations whose read of shards has failed.
+    pub stalls: BTreeMap<u64, Stall>,
+
+    /// The shards of these are pinned: they are not deleted, although no map may name them yet.
     pub uploads: BTreeMap<Owner, Upload>,
     /// After an upload has failed, large writes are replicated until then.
     pub uploads_from: Instant,
-    /// The operations whose read of shards has failed.
-    pub stalls: BTreeMap<u64, Stall>,
-    /// Shards that may have no user any more.
-    pub suspects: BTreeSet<(ObjectId, OsdId)>,
-    pub has_lost_suspects: bool,
-    pub collect_at: Instant,
-    pub garbage: Option<Garbage>,
-    /// The shards to whose deletion all replicas agree, by the mark that the monitors must confirm.
-    pub condemned: BTreeMap<u64, Vec<(ObjectId, OsdId)>>,
-    /// When `condemned` was last empty or shrank.
-    pub deleted_at: Instant,
+
+    pub garbage: Garbage,
+
     pub survey: Option<Survey>,
+    /// When the next survey begins, if one is needed.
     pub survey_at: Option<Instant>,
+    /// The duration of the last survey that was not deep.
     pub survey_took: Duration,
     pub wants_deep_survey: bool,
     /// The last one could not read the shards of an OSD that was down, so it is to be repeated.
     pub owes_deep_survey: bool,
     /// The last survey's result, unless a holder has changed since.
     pub census: Option<Census>,
+
     pub backlog: Backlog,
     pub job: Option<Job>,
     /// The OSD that had no room for the last job, and until when it is not tried again.
     pub too_full: Option<OsdId>,
     pub too_full_until: Instant,
-    /// When background work goes on.
-    pub wake_at: Option<Instant>,
 }
 
 impl Coding {
+    /// Requests a turn no later than `at`.
     pub fn wake(&mut self, at: Instant) {
         self.wake_at = Some(self.wake_at.map_or(at, |earlier| earlier.min(at)));
+    }
+
+    /// The census of the running survey, and that of the last one.
+    pub fn censuses(&mut self) -> impl Iterator<Item = &mut Census> {
+        let running = self.survey.iter_mut().map(|survey| &mut survey.census);
+        running.chain(&mut self.census)
     }
 }
 
@@ -104,13 +117,17 @@ pub(crate) struct Gather {
     pub late_at: Instant,
 }
 
-/// A read of the same rows of some shards of a stripe.
+/// A read of the same rows of some shards of a stripe. Row N is the Nth block of every shard, and
+/// any k blocks of a row give its others.
 #[derive(Debug)]
 pub(crate) struct Fetch {
     pub stripe: Stripe,
     pub rows: Range<usize>,
+    /// The numbers of the shards that the owner needs. Others are read only to decode these.
     pub wanted: Vec<usize>,
+    /// Where the wanted blocks belong in the object.
     pub pieces: Vec<Piece>,
+    /// One for each shard of the stripe.
     pub slots: Vec<Slot>,
     /// The rows that the slots are about: all, unless damage is being read around.
     pub part: Range<usize>,
@@ -122,23 +139,41 @@ pub(crate) struct Fetch {
     pub data_crcs: Vec<u32>,
 }
 
+/// What a fetch knows of one shard.
+///
+/// ```text
+///  Untried ──► Requested ──► Late
+///     │            │           │
+///     │            └─────┬─────┘ the reply, or its timeout
+///     │                  ├──► Read
+///     └──────────────────┴──► Unreachable or Lost
+///      the holder is down
+/// ```
+///
+/// A wanted shard also becomes `Read` when it is decoded from k others. The holders' replies drive
+/// these transitions and can come in any order, so they are not asserted.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Slot {
     Untried,
-    Asked,
+    Requested,
+    /// It may still arrive, but another shard is requested in its place.
     Late,
     /// It may be readable later.
     Unreachable,
+    /// Its holder does not have it intact, or will not return.
     Lost,
     Read(Data),
 }
 
+/// What becomes of an operation that could not read enough shards.
 #[derive(Debug)]
 pub(crate) enum Stall {
+    /// It runs again at that time.
     Until(Instant, Needs),
     Failed(String),
 }
 
+/// The new stripes of one write or job, from their first `Put` until their owner has ended.
 #[derive(Debug)]
 pub(crate) struct Upload {
     pub user: ObjectId,
@@ -147,61 +182,13 @@ pub(crate) struct Upload {
     pub pending: Vec<OsdId>,
 }
 
-#[derive(Debug)]
-pub(crate) struct Job {
-    pub hash: u32,
-    pub plan: Plan,
-    pub is_throttled: bool,
-    /// The head of the log when the replica was read.
-    pub read_at: EVersion,
-    /// The blocks for the replicas, once the job's reads have ended.
-    pub data: Option<Data>,
-    pub expires: Instant,
-}
+impl Upload {
+    /// Whether its stripes may enter a map (E2).
+    pub fn is_durable(&self) -> bool {
+        self.pending.is_empty()
+    }
 
-/// Shards that had no user when an empty entry was logged.
-#[derive(Debug)]
-pub(crate) struct Garbage {
-    pub shards: Vec<(ObjectId, OsdId)>,
-    pub entry: EVersion,
-    /// Once the entry has committed: the replicas that have yet to confirm.
-    pub unconfirmed: Option<usize>,
-}
-
-/// One walk over the PG.
-#[derive(Debug)]
-pub(crate) struct Survey {
-    pub began: Instant,
-    pub is_deep: bool,
-    /// The positions of the hashes that are left.
-    pub left: Range<u64>,
-    pub next_page_at: Instant,
-    pub page: Option<Page>,
-    /// The newest write that it has seen, which must commit before the result counts.
-    pub seen: EVersion,
-    pub census: Census,
-}
-
-#[derive(Debug)]
-pub(crate) struct Page {
-    pub end: u64,
-    pub hashes: Vec<(u32, Sharers)>,
-    /// The shards that the maps name, by ID, with whether their holder has shown them intact.
-    pub named: BTreeMap<u64, (Shard, bool)>,
-    pub to_scrub: Vec<(Shard, Body)>,
-    pub calls: usize,
-}
-
-#[derive(Debug, Default)]
-pub(crate) struct Census {
-    pub layouts: BTreeSet<Layout>,
-    pub stripes: u64,
-    /// These two count shards.
-    pub degraded: u64,
-    pub misplaced: u64,
-    /// The stripes with fewer than k intact shards, and some of their users.
-    pub unfound: u64,
-    pub unfound_users: BTreeMap<ObjectId, Layout>,
-    /// Some maps were missing or damaged, or a read has found another lost shard.
-    pub is_partial: bool,
+    pub fn shards(&self) -> impl Iterator<Item = &Shard> {
+        self.stripes.iter().flat_map(|stripe| &stripe.shards)
+    }
 }

@@ -1,4 +1,7 @@
 //! What a request does to the coded blocks of its object.
+//!
+//! Shards never change (E1 in `coding.rs`). A write therefore takes its blocks out of the stripe
+//! map, in the same transaction that puts their new content into the replicas or a new stripe.
 
 use super::{Executor, Stop};
 use crate::objects::ops::ReadWanted;
@@ -19,6 +22,7 @@ impl Executor<'_> {
     /// The head's map, as the transaction has left it so far.
     fn stripes(&mut self) -> Result<&mut StripeMap, StoreError> {
         if self.stripes.is_none() {
+            // The request may have truncated or removed the object. Only what is left counts.
             let mut map = StripeMap::default();
             if let Some((_, size)) = self.view.base_range(0, u64::MAX) {
                 map = stripes::load(self.store, self.view.base())?;
@@ -36,9 +40,14 @@ impl Executor<'_> {
         if start >= end || map.stripes.is_empty() || mutant!(CodedBlockKept) {
             return Ok(());
         }
+
         let [first, last] = [start, end].map(|at| divided_block(map, at));
         self.stripes_changed |= map.release(start, end);
-        for offset in first.into_iter().chain(last.filter(|_| last != first)) {
+
+        // Both ends may be in one block. If a block has not been read yet, `bytes` requests it, and
+        // the request is executed again.
+        let last = last.filter(|_| last != first);
+        for offset in first.into_iter().chain(last) {
             if let Some(block) = self.bytes(offset, BLOCK_U64) {
                 self.transaction.write(&self.view.object, offset, block);
                 self.extents.push(Extent { offset, length: BLOCK_U64 });
@@ -53,7 +62,10 @@ impl Executor<'_> {
             self.transaction.write(&self.view.object, offset, data);
             return Ok(());
         }
-        let (mut coded, end) = (Vec::new(), offset + data.bytes.len() as u64);
+
+        // A full window takes no more stripes. The blocks are replicated, and the upload is
+        // garbage.
+        let mut coded = Vec::new();
         for stripe in std::mem::take(&mut self.uploaded) {
             let all = &mut self.stripes()?.stripes;
             if all.iter().filter(|it| it.window == stripe.window).count() < WINDOW_STRIPES_MAX {
@@ -62,10 +74,16 @@ impl Executor<'_> {
                 self.stripes_changed = true;
             }
         }
-        let (mut cutter, mut at) = (data.cutter(), offset);
+
+        let end = offset + data.bytes.len() as u64;
+        let mut cutter = data.cutter();
         let mut cut = |start: u64, end: u64| {
             cutter.next(start, (end - start) as usize).expect("stripes are parts of this write")
         };
+
+        // Coded ranges become holes, and what lies before each is written. An empty range at the
+        // end stands for the rest.
+        let mut at = offset;
         for (start, end) in coded.into_iter().chain([(end, end)]) {
             if at < start {
                 self.transaction.write(&self.view.object, at, cut(at, start));
@@ -78,13 +96,16 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Gives a copy of the first `end` bytes of an object the stripes of those.
+    /// `target` is a copy of the first `end` bytes of `from`, and gets the stripes of those. Both
+    /// have one hash, so the check before a deletion sees both maps (E3).
     pub(super) fn copy_stripes(
         &mut self,
         (from, end): (&ObjectId, u64),
         target: &ObjectId,
     ) -> Result<(), Stop> {
         let mut map = stripes::load(self.store, from)?;
+
+        // A stripe serves only whole blocks, so a divided last one goes to the replicas.
         if let Some(offset) = divided_block(&map, end) {
             let length = end - offset;
             match self.reads.get(from, offset, length) {
@@ -92,6 +113,7 @@ impl Executor<'_> {
                 None => self.wanted.push(ReadWanted { object: from.clone(), offset, length }),
             }
         }
+
         map.release(end, u64::MAX);
         if !map.stripes.is_empty() && !mutant!(StripesNotInherited) {
             stripes::save(&mut self.transaction, target, &map);

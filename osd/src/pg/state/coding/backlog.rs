@@ -1,21 +1,34 @@
 //! The hashes of a coded PG that may need a job, in the order in which they are due.
+//!
+//! Repairs go before all coding, and among them those of the stripes that can lose the fewest more
+//! shards. So that one order serves both, a repair has a *rank*, which is that number of shards,
+//! and is due so many nanoseconds after the start of time.
 
-use nacre_maps::Pool;
+use nacre_maps::{ErasureProfile, Pool};
 use nacre_types::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Repairs may take as many entries again. A later survey finds what did not fit.
+/// The most repairs, and the most other entries. A later survey finds what did not fit.
 const ENTRIES_MAX: usize = 4096;
-/// A hash is pressing once so many times the least stripe is written to it.
-const WRITTEN_TIMES: u64 = 3;
+/// A hash is pressing once clients have written this multiple of the smallest stripe to it.
+const PRESSING_STRIPES: u64 = 3;
+/// The rank of a repair that restores no redundancy, such as a move.
+pub(crate) const RANK_LAST: u64 = ErasureProfile::WIDTH_MAX as u64;
+
+/// Whether the job that is `due` at this time restores redundancy.
+pub(crate) fn is_rebuild(due: Instant) -> bool {
+    due.0 < RANK_LAST
+}
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Entry {
     due: Instant,
+    /// The bytes that clients have written since a job was last planned.
     pub written: u64,
     is_pressing: bool,
     /// Its stripes are degraded or misplaced.
     pub is_repair: bool,
+    /// The IDs of shards that are absent or damaged, although their holders are up.
     pub lost: Vec<u64>,
 }
 
@@ -30,6 +43,7 @@ pub(crate) struct Backlog {
 }
 
 impl Backlog {
+    /// The hash that is due first, and when.
     pub fn first(&self) -> Option<(Instant, u32)> {
         self.order.first().copied()
     }
@@ -60,11 +74,13 @@ impl Backlog {
     }
 
     fn put(&mut self, hash: u32, due: Instant, entry: Entry) {
-        let others = if entry.is_repair { self.repairs } else { self.entries.len() - self.repairs };
-        if others >= ENTRIES_MAX {
+        // Each kind has its own limit, so that a busy PG does not crowd out its repairs.
+        let alike = if entry.is_repair { self.repairs } else { self.entries.len() - self.repairs };
+        if alike >= ENTRIES_MAX {
             self.has_overflowed = true;
             return;
         }
+
         self.repairs += usize::from(entry.is_repair);
         self.order.insert((due, hash));
         self.pressing.extend(entry.is_pressing.then_some((due, hash)));
@@ -76,24 +92,26 @@ impl Backlog {
         self.put(hash, due, entry);
     }
 
+    /// Queues a hash for coding. That waits, because further writes would waste the work.
     pub fn note_write(&mut self, hash: u32, bytes: u64, now: Instant, pool: &Pool) {
         let idle = pool.erasure_idle();
         let mut entry = self.take(hash).unwrap_or(Entry { due: Instant::MAX, ..Entry::default() });
         entry.written = entry.written.saturating_add(bytes);
-        entry.is_pressing = entry.written >= WRITTEN_TIMES * pool.erasure_min_bytes();
+        entry.is_pressing = entry.written >= PRESSING_STRIPES * pool.erasure_min_bytes();
+
         // The short delay lets a burst end first.
         let delay = if entry.is_pressing { idle / 30 } else { idle };
-        // Later writes do not postpone it, or one busy block would keep its whole object replicated.
+        // Later writes do not postpone it, or one busy block would keep its whole object
+        // replicated.
         let due = entry.due.min(now + delay);
         self.put(hash, due, entry);
     }
 
-    /// Repairs are due at the start of time, those with the fewest `spare` shards first.
-    pub fn note_repair(&mut self, hash: u32, spare: usize, lost: &[u64]) {
+    pub fn note_repair(&mut self, hash: u32, rank: u64, lost: &[u64]) {
         let mut entry = self.take(hash).unwrap_or_default();
         entry.lost.retain(|id| !lost.contains(id));
         entry.lost.extend(lost);
-        self.put(hash, Instant(spare as u64), Entry { is_repair: true, ..entry });
+        self.put(hash, Instant(rank), Entry { is_repair: true, ..entry });
     }
 }
 
