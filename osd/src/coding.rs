@@ -39,6 +39,7 @@
 //!   read with what was written.
 
 mod calls;
+mod check;
 mod fetch;
 mod garbage;
 mod job;

@@ -186,5 +186,6 @@ impl Pg {
             self.writes.check(self.log.head());
         }
         assert_eq!(self.info.last_update, self.log.head(), "{}: info follows the log", self.id);
+        self.check_coding();
     }
 }

@@ -1,11 +1,13 @@
 //! The upkeep of shards, where a fault costs time or space that the simulator does not judge.
+//! Also that the checks of a coded PG notice a broken state.
 
 use crate::objects::stripes;
-use crate::pg::state::coding::CallFor;
+use crate::pg::Pg;
+use crate::pg::state::coding::{Batch, BatchStage, CallFor, HeldShard, JobStage, Owner, Upload};
 use crate::testing::{Cluster, PG, POOL, object};
-use nacre_erasure::Shard;
+use nacre_erasure::{Shard, shard_object};
 use nacre_maps::Pool;
-use nacre_types::PoolId;
+use nacre_types::{EVersion, PoolId};
 use nacre_wire::Data;
 use nacre_wire::op::{Empty, ObjectOpKind};
 
@@ -93,4 +95,134 @@ fn a_full_target_does_not_delay_the_repair_of_another() {
     c.wait(3);
     assert_ne!(shards(&c, "o"), old);
     assert_eq!(c.read(&object("o")), vec![1; BYTES]);
+}
+
+/// Runs until the primary of the only PG is in some state, and returns that PG.
+fn primary_when<'a>(c: &'a mut Cluster, what: &str, is_so: impl Fn(&Pg) -> bool) -> &'a mut Pg {
+    let primary = c.primary(PG);
+    c.run_until(what, |c| is_so(c.osds[&primary].pg(PG).unwrap()));
+    c.osds.get_mut(&primary).unwrap().pgs.get_mut(&PG).unwrap()
+}
+
+/// A primary whose job has sent the shards of a stripe, and has no reply yet.
+fn uploading(c: &mut Cluster) -> &mut Pg {
+    // This is too little to be coded at once, and enough to make a job pressing.
+    c.write(&object("o"), 0, vec![1; BYTES * 3 / 4]);
+    primary_when(c, "a job uploads", |pg| pg.coding.uploads.contains_key(&Owner::Job))
+}
+
+fn upload(pg: &mut Pg) -> &mut Upload {
+    pg.coding.uploads.get_mut(&Owner::Job).unwrap()
+}
+
+/// A primary that has asked its replica to confirm a deletion, and has no reply yet.
+fn confirming(c: &mut Cluster) -> &mut Pg {
+    c.write(&object("o"), 0, vec![1; BYTES]);
+    c.op(&object("o"), vec![ObjectOpKind::Remove(Empty {})], Data::default());
+    primary_when(c, "the replica is asked", |pg| {
+        let stage = pg.coding.garbage.batch.as_ref().map(Batch::stage);
+        stage == Some(BatchStage::Confirming { replicas_left: 1 })
+    })
+}
+
+fn replica(c: &mut Cluster) -> &mut Pg {
+    let replica = c.map.pg_members(PG)[1];
+    c.osds.get_mut(&replica).unwrap().pgs.get_mut(&PG).unwrap()
+}
+
+#[test]
+#[should_panic(expected = "puts two shards on one OSD")]
+fn check_finds_a_stripe_with_two_shards_on_one_osd() {
+    let mut c = coded(1);
+    let pg = uploading(&mut c);
+    let shards = &mut upload(pg).stripes[0].shards;
+    shards[1].osd = shards[0].osd;
+    pg.check();
+}
+
+#[test]
+#[should_panic(expected = "must await every shard")]
+fn check_finds_a_shard_that_counts_as_durable_without_a_reply() {
+    let mut c = coded(1);
+    let pg = uploading(&mut c);
+    upload(pg).pending.pop();
+    pg.check();
+}
+
+#[test]
+#[should_panic(expected = "is Uploaded, but its requests differ")]
+fn check_finds_a_job_that_would_switch_before_its_upload_is_durable() {
+    let mut c = coded(1);
+    let pg = uploading(&mut c);
+    pg.coding.job.as_mut().unwrap().enter(JobStage::Uploaded);
+    pg.check();
+}
+
+#[test]
+#[should_panic(expected = "has pins for Job, which has ended")]
+fn check_finds_a_pin_without_an_owner() {
+    let mut c = coded(1);
+    let pg = uploading(&mut c);
+    pg.coding.job = None;
+    pg.check();
+}
+
+#[test]
+#[should_panic(expected = "is deleting a pinned shard")]
+fn check_finds_the_deletion_of_a_pinned_shard() {
+    let mut c = coded(1);
+    let pg = uploading(&mut c);
+    let shard = upload(pg).stripes[0].shards[0];
+    let object = shard_object(&object("o"), SHARDS, shard.id);
+    let mut batch = Batch::checked(vec![HeldShard { object, holder: shard.holder() }]);
+    batch.enter(BatchStage::Logged { entry: pg.log.head() });
+    pg.coding.garbage.batch = Some(batch);
+    pg.check();
+}
+
+#[test]
+#[should_panic(expected = "must await every replica")]
+fn check_finds_a_confirmation_that_no_replica_gave() {
+    let mut c = coded(1);
+    let pg = confirming(&mut c);
+    pg.coding.garbage.batch.as_mut().unwrap().enter(BatchStage::Confirming { replicas_left: 0 });
+    pg.check();
+}
+
+#[test]
+#[should_panic(expected = "is deleting shards, but is not active")]
+fn check_finds_a_deletion_on_a_replica() {
+    let mut c = coded(1);
+    let batch = confirming(&mut c).coding.garbage.batch.take();
+    let pg = replica(&mut c);
+    pg.coding.garbage.batch = batch;
+    pg.check();
+}
+
+#[test]
+fn garbage_cannot_skip_a_stage() {
+    let stages = [
+        BatchStage::Logged { entry: EVersion::ZERO },
+        BatchStage::Confirming { replicas_left: 2 },
+        BatchStage::Confirming { replicas_left: 1 },
+        BatchStage::Confirming { replicas_left: 0 },
+        BatchStage::Condemned { mark: 2 },
+    ];
+    let pass = |stages: Vec<BatchStage>| {
+        std::panic::catch_unwind(|| {
+            let mut batch = Batch::checked(Vec::new());
+            stages.into_iter().for_each(|stage| batch.enter(stage));
+            batch
+        })
+    };
+
+    let batch = pass(stages.to_vec()).unwrap();
+    assert!(!batch.is_deletable(1) && batch.is_deletable(2));
+
+    // Without the second stage, this is the legal path of a PG with one replica.
+    for skipped in [0, 2, 3] {
+        let mut stages = stages.to_vec();
+        stages.remove(skipped);
+        assert!(pass(stages).is_err(), "without stage {skipped}");
+    }
 }

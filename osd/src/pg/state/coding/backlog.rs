@@ -113,6 +113,15 @@ impl Backlog {
         entry.lost.extend(lost);
         self.put(hash, Instant(rank), Entry { is_repair: true, ..entry });
     }
+
+    /// Asserts that the indexes agree with the entries.
+    pub fn check(&self) {
+        let count =
+            |is_so: fn(&Entry) -> bool| self.entries.values().filter(|it| is_so(it)).count();
+        assert_eq!(self.order.len(), self.entries.len(), "each queued hash is due once");
+        assert_eq!(self.pressing.len(), count(|it| it.is_pressing), "pressing hashes are indexed");
+        assert_eq!(self.repairs, count(|it| it.is_repair), "repairs are counted");
+    }
 }
 
 #[cfg(test)]
