@@ -8,11 +8,13 @@ pub const WINDOW_BYTES: u64 = WINDOW_BLOCKS as u64 * BLOCK_U64;
 const WORDS: usize = WINDOW_BLOCKS / 64;
 const BITMAP_BYTES: usize = WINDOW_BLOCKS / 8;
 
+/// One bit for each block of a window.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Blocks([u64; WORDS]);
 
 impl Blocks {
     pub fn of(range: Range<usize>) -> Blocks {
+        // The bits of one word that stand for blocks before `end`.
         let below = |end: usize, word: usize| match end.saturating_sub(64 * word) {
             64.. => u64::MAX,
             bits => (1 << bits) - 1,
@@ -20,6 +22,7 @@ impl Blocks {
         Blocks(std::array::from_fn(|word| below(range.end, word) & !below(range.start, word)))
     }
 
+    /// Those of the blocks `first..end` of an object that lie in a window.
     fn of_object(window: u32, first: u64, end: u64) -> Blocks {
         let size = WINDOW_BLOCKS as u64;
         let local = |block: u64| block.saturating_sub(u64::from(window) * size).min(size) as usize;
@@ -82,10 +85,12 @@ impl Blocks {
     }
 
     /// The start and end of each run as 16-bit numbers if that is shorter, and else the bitmap.
+    /// Only a bitmap has `BITMAP_BYTES`, so the length tells the two forms apart.
     pub(crate) fn encode(self) -> Vec<u8> {
         if self.runs().nth(BITMAP_BYTES / 4 - 1).is_some() {
             return self.0.iter().flat_map(|word| word.to_le_bytes()).collect();
         }
+
         let bounds = self.runs().flat_map(|run| [run.start as u16, run.end as u16]);
         bounds.flat_map(u16::to_le_bytes).collect()
     }
@@ -95,6 +100,7 @@ impl Blocks {
             let (words, _) = bytes.as_chunks();
             return Some(Blocks(std::array::from_fn(|at| u64::from_le_bytes(words[at]))));
         }
+
         let (runs, []) = bytes.as_chunks() else { return None };
         runs.iter().try_fold(Blocks::default(), |all, &[a, b, c, d]| {
             let [start, end] = [[a, b], [c, d]].map(u16::from_le_bytes).map(usize::from);

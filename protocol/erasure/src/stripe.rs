@@ -37,6 +37,7 @@ pub fn digest(crcs: &[u32]) -> u32 {
 /// The store object of a shard that `user` names. It has the same hash as `user`, so that a split
 /// moves nothing, and the same name for all objects that can share blocks.
 pub fn shard_object(user: &ObjectId, pool: PoolId, id: u64) -> ObjectId {
+    // The objects of a series share blocks, so their shards are named after the series' tag.
     let (namespace, name) = match user.series().and(user.name.split_once(TAG_END)) {
         Some((tag, _)) => (String::new(), tag.into()),
         None => (user.namespace.clone(), user.name.clone()),
@@ -45,10 +46,20 @@ pub fn shard_object(user: &ObjectId, pool: PoolId, id: u64) -> ObjectId {
 }
 
 /// Blocks of one window, packed in order, padded with zeroes and cut into `k` equal data shards.
+///
+/// ```text
+///  blocks of the window    0 1 . 3 4 . . 7     (the dots are not in this stripe)
+///
+///            data shard 0   data shard 1   parity shard
+///  row 0          0              4              p
+///  row 1          1              7              p
+///  row 2          3            zeroes           p
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Stripe {
     pub window: u32,
     pub k: usize,
+    /// The blocks that were coded. They never change, because they give each block its place.
     pub blocks: Blocks,
     /// The blocks that this object still reads from here. They are holes in its replicas.
     pub used: Blocks,
@@ -78,8 +89,10 @@ impl Stripe {
 
     /// Where some of its blocks are, ascending.
     pub fn pieces(&self, blocks: Blocks) -> Vec<Piece> {
-        let (rows, mut pieces) = (self.rows(), Vec::new());
+        let rows = self.rows();
+        let mut pieces = Vec::new();
         for mut run in (blocks & self.blocks).runs() {
+            // A run is divided where it continues in the next shard.
             while !run.is_empty() {
                 let rank = self.blocks.rank(run.start);
                 let (shard, row) = (rank / rows, rank % rows);
@@ -115,6 +128,7 @@ struct StripeRecord {
     k: u32,
     #[prost(bytes = "bytes", tag = "4")]
     blocks: Bytes,
+    /// `blocks` without `used`. It is usually empty, and so costs nothing.
     #[prost(bytes = "bytes", tag = "5")]
     unused: Bytes,
 }
@@ -123,14 +137,18 @@ impl StripeMap {
     /// `None` if the value is damaged. An empty map is never stored.
     pub fn decode(value: Bytes) -> Option<StripeMap> {
         let stripe = |StripeRecord { window, k, blocks, unused, shards }| {
-            let (blocks, k) = (Blocks::decode(&blocks)?, k as usize);
+            let k = k as usize;
+            let blocks = Blocks::decode(&blocks)?;
             let used = blocks - Blocks::decode(&unused)?;
+
+            // Readers index and divide by these without further checks.
             let is_sane = (1..shards.len()).contains(&k)
                 && shards.len() <= ErasureProfile::WIDTH_MAX as usize
                 && u64::from(window) * WINDOW_BYTES < OBJECT_BYTES_MAX
                 && !used.is_empty();
             is_sane.then_some(Stripe { window, k, blocks, used, shards })
         };
+
         let records = MapRecord::decode(value).ok()?.stripes;
         let stripes: Vec<Stripe> = records.into_iter().map(stripe).collect::<Option<_>>()?;
         (!stripes.is_empty()).then_some(StripeMap { stripes })
