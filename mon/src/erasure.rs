@@ -1,5 +1,17 @@
-//! The life of a shard pool: created with its pool's first profile, and deleted once it is empty
-//! after `none`. See `docs/internals/erasure.md`.
+//! The life of a shard pool: the hidden pool that places the shards of a coded pool.
+//!
+//! ```text
+//!                 a profile                  `none`
+//!  replicated ──────────────► coded ───────────────────────► converting back
+//!  (no shard pool)             ▲ │  ◄───────────────────────       │
+//!      ▲                       └─┘          a profile              │
+//!      │                 another profile                           │
+//!      └───────────────────────────────────────────────────────────┘
+//!            no PG has a stripe, and no OSD has a shard
+//! ```
+//!
+//! The stage is not stored: it follows from the pool's profile and shard pool. Only `set_profile`
+//! and `remove_unused` change those. See `docs/internals/erasure.md`.
 
 use crate::commands::upgrade::require_finished;
 use crate::commands::{Context, Done, Failure, pool};
@@ -46,6 +58,7 @@ pub(crate) fn shard_pool_mut<'a>(draft: &'a mut Draft<'_>, id: PoolId) -> Option
     draft.pool_mut(draft.pool(id)?.shard_pool()?)
 }
 
+/// Sets or removes an option. A pool that already has the value stays out of the draft.
 pub(crate) fn set_option(draft: &mut Draft<'_>, id: PoolId, name: &str, value: Option<String>) {
     if draft.pool(id).is_some_and(|pool| pool.options.get(name) != value.as_ref())
         && let Some(pool) = draft.pool_mut(id)
@@ -64,21 +77,27 @@ pub(crate) fn set_profile(
 ) -> Result<(), Failure> {
     let Some(pool) = draft.pool(id).filter(|pool| pool.erasure() != profile) else { return Ok(()) };
     let epoch = draft.epoch();
+
+    // The shard pool has the same PG count, so that its PG N places the shards of PG N.
     if pool.shard_pool().is_none() {
         pool::check_new_id(draft, context)?;
         let rule = pool.options.get(RULE).map_or(Ok(pool.rule), |it| pool::rule_id(draft, it))?;
         let mut shards = Pool::new(&shard_pool_name(&pool.name), 1, 1, pool.pg_num, rule, epoch);
         shards.created_ms = draft.at_ms;
         shards.options.insert(Pool::SHARDS_OF.into(), id.0.to_string());
+
         let shard_pool = draft.next_pool();
         draft.step.pools.insert(shard_pool, Some(shards));
         set_option(draft, id, Pool::SHARD_POOL, Some(shard_pool.0.to_string()));
     }
+
+    // After `none`, the shard pool keeps its size, because the stripes still need their OSDs.
     set_option(draft, id, Pool::ERASURE, profile.map(|it| it.to_string()));
     if let Some(shards) = shard_pool_mut(draft, id) {
         shards.options.insert(CHANGED.into(), epoch.0.to_string());
         if let Some(profile) = profile {
-            (shards.size, shards.min_size) = (profile.width(), profile.k);
+            shards.size = profile.width();
+            shards.min_size = profile.k;
         }
     }
     Ok(())
@@ -92,9 +111,11 @@ pub(crate) fn set(
     var: &str,
     val: &str,
 ) -> Result<(), Failure> {
-    let (level, needed) = (draft.flags().level().get(), Feature::ErasureCoding.level().get());
+    let level = draft.flags().level().get();
+    let needed = Feature::ErasureCoding.level().get();
     let action = format!("the cluster is at level {level}, and erasure coding (level {needed})");
     require_finished(draft, Feature::ErasureCoding, &action)?;
+
     let number = |least: u64, most: u64| match val.parse::<u64>() {
         Ok(number) if (least..=most).contains(&number) => Ok(number.to_string()),
         _ => Err(Failure::invalid(format!(
@@ -116,6 +137,7 @@ pub(crate) fn set(
             return set_profile(draft, context, id, profile.map_err(Failure::invalid)?);
         }
     };
+
     set_option(draft, id, var, Some(value));
     Ok(())
 }
@@ -127,11 +149,15 @@ pub(crate) fn create(
 ) -> Result<Done<Created>, Failure> {
     let profile: ErasureProfile = order.erasure.parse().map_err(Failure::invalid)?;
     let rule = order.erasure_rule.as_ref().map(|rule| pool::rule_id(draft, rule)).transpose()?;
+
     let before = draft.clone();
     let done = pool::create(draft, context, &order.base())?;
     let id = PoolId(done.answer.pool_id);
+
+    // Repeating the command succeeds, but it never converts an existing pool.
     if let Some(old) = before.pool(id) {
-        if old.erasure() == Some(profile) && (rule.is_none() || rule == shard_rule(&before, old)) {
+        let has_rule = rule.is_none() || rule == shard_rule(&before, old);
+        if old.erasure() == Some(profile) && has_rule {
             return Ok(done);
         }
         let text = format!(
@@ -140,6 +166,7 @@ pub(crate) fn create(
         );
         return Err(Failure::new(ErrorCode::AlreadyExists, text));
     }
+
     order.erasure_rule.iter().try_for_each(|rule| set(draft, context, id, RULE, rule))?;
     set(draft, context, id, Pool::ERASURE, &order.erasure)?;
     check(&before, draft, context, true).map(|()| done)
@@ -162,7 +189,10 @@ pub(crate) fn check(
 ) -> Result<(), Failure> {
     for (id, pool) in after.pools() {
         let Some(rule) = shard_rule(after, pool) else { continue };
-        let (old, name, profile) = (before.pool(id), &pool.name, pool.erasure());
+        let name = &pool.name;
+        let profile = pool.erasure();
+
+        // Stripes are useless without their maps, so the replicas must survive m failures too.
         if let Some(profile) = profile.filter(|profile| pool.size <= profile.m) {
             return Err(refused(format!(
                 "pool '{name}' would keep {} replicas of its metadata and recent writes, but \
@@ -171,11 +201,22 @@ pub(crate) fn check(
                 profile.m + 1
             )));
         }
-        let was = old.map(|old| (old.erasure(), old.rule, shard_rule(before, old)));
-        if was == Some((profile, pool.rule, Some(rule))) {
+
+        // The other checks depend on the cluster's state, and must not block unrelated commands.
+        let old = before.pool(id);
+        let is_unchanged = |old: &Pool| {
+            old.erasure() == profile
+                && old.rule == pool.rule
+                && shard_rule(before, old) == Some(rule)
+        };
+        if old.is_some_and(is_unchanged) {
             continue;
         }
-        profile.map_or(Ok(()), |profile| check_rules(after, pool, profile, rule))?;
+        if let Some(profile) = profile {
+            check_rules(after, pool, profile, rule)?;
+        }
+
+        // A new pool has no data to convert or to endanger.
         let Some(old) = old else { continue };
         plans::conversion::check_room(after, context, id)?;
         if old.erasure() != profile && profile.is_some_and(|it| it.m == 1) && !is_confirmed {
@@ -189,6 +230,7 @@ pub(crate) fn check(
     Ok(())
 }
 
+/// Refuses rules that span two sites, or that cannot place every shard of a stripe.
 fn check_rules(
     draft: &Draft<'_>,
     pool: &Pool,
@@ -205,41 +247,54 @@ fn check_rules(
             name(rule)
         )));
     }
+
     let next = balancer::next_map(draft).map_err(refused)?;
     let shard_pool = pool.shard_pool();
     let pgs = next.pgs().filter(|pg| Some(pg.pool) == shard_pool);
-    let (found, width) = (pgs.map(|pg| next.pg_members(pg).len()).min(), profile.width());
-    found.filter(|&found| found < width as usize).map_or(Ok(()), |found| {
-        Err(refused(format!(
+    let width = profile.width();
+    match pgs.map(|pg| next.pg_members(pg).len()).min() {
+        Some(found) if found < width as usize => Err(refused(format!(
             "{profile} needs {width} failure domains, and rule '{}' finds {found}. Add hosts, or \
              choose a smaller profile or another erasure_rule",
             name(rule)
-        )))
-    })
+        ))),
+        _ => Ok(()),
+    }
 }
 
-/// Deletes the shard pools that no profile and no stripe needs.
+/// Deletes the shard pools that no profile and no stripe needs. The OSDs then delete whatever is
+/// left in them without a check, so every report must be current, and an unknown counts as in use.
 pub(crate) fn remove_unused(draft: &mut Draft<'_>, memory: &Memory, now: Instant) {
     // The batch may set a profile again, or outdate the reports.
     if draft.changes_osdmap() {
         return;
     }
+
     let map = &draft.state.osdmap;
     for (id, pool) in map.pools().filter(|(_, pool)| pool.erasure().is_none()) {
         let Some(shard_pool) = pool.shard_pool() else { continue };
-        let is_done = |seed| {
-            let pg = PgId::new(shard_pool, seed);
-            [PgId::new(id, seed), pg].into_iter().all(|pg| memory.is_clean(now, map, pg))
-                && memory.shards(now, map, pg).is_some_and(|it| it.layouts == Some(Vec::new()))
+
+        // Only in a clean PG do the primary's maps stand for those of every replica.
+        let has_no_stripes = |seed| {
+            let shard_pg = PgId::new(shard_pool, seed);
+            let shards = || memory.shards(now, map, shard_pg);
+            memory.is_clean(now, map, PgId::new(id, seed))
+                && memory.is_clean(now, map, shard_pg)
+                && shards().and_then(|it| it.layouts).is_some_and(|layouts| layouts.is_empty())
         };
-        let is_empty = |osd| {
+
+        // The primaries' checked deletions must have removed every shard (E4 in the OSD's
+        // `coding.rs`). An OSD that is down drops its own when it returns.
+        let has_no_shards = |osd| {
             memory.osds.get(&osd).is_some_and(|report| {
                 let mut pgs = report.stats.replica_bytes.iter();
                 now.since(report.at) <= STALE_AFTER
                     && pgs.all(|(&pg, &bytes)| bytes == 0 || PgId::from_u64(pg).pool != shard_pool)
             })
         };
-        if (0..pool.pg_num).all(is_done) && map.osds().all(|(osd, it)| !it.up || is_empty(osd)) {
+
+        let mut up = map.osds().filter(|(_, info)| info.up).map(|(osd, _)| osd);
+        if (0..pool.pg_num).all(has_no_stripes) && up.all(has_no_shards) {
             draft.step.pools.insert(shard_pool, None);
             set_option(draft, id, Pool::SHARD_POOL, None);
             draft.log(LogLevel::Info, "mon", format!("pool '{}' is fully replicated", pool.name));

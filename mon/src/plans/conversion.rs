@@ -35,30 +35,42 @@ impl Conversion {
                 continue;
             };
             all.pgs += 1;
+
             if let Some(profile) = pool.erasure() {
+                // Each target gets one shard of all data, and the replicas lose what is newly
+                // coded.
                 let new = usage.codable_bytes(coded, pool.erasure_min_bytes());
                 let each = usage.coded_bytes(pg).saturating_add(new) / u64::from(profile.k);
-                all.add(shard_targets, [each, 0]);
-                all.add(replicas, [0, new]);
+                all.write(shard_targets, each);
+                all.free(replicas, new);
                 all.warning = Some("small objects stay replicated, so the figures are estimates");
             } else {
-                all.add(replicas, [usage.coded_bytes(pg), 0]);
+                all.write(replicas, usage.coded_bytes(pg));
                 all.warning = Some("blocks that snapshots or clones share may take more space");
             }
         }
+
+        // The shards of the old profile go in either case.
         if all.pgs > 0 {
             for (osd, _) in map.osds() {
                 let old = usage.replicas(osd).filter(|&(pg, _)| rewrites(map, next, pg));
-                old.for_each(|(_, bytes)| all.add(&[osd], [0, bytes]));
+                old.for_each(|(_, bytes)| all.free(&[osd], bytes));
             }
         }
         all
     }
 
-    fn add(&mut self, osds: &[OsdId], [written, freed]: [u64; 2]) {
+    fn write(&mut self, osds: &[OsdId], bytes: u64) {
         for &osd in osds {
-            let sums = self.flows.entry(osd).or_default();
-            *sums = [sums[0].saturating_add(written), sums[1].saturating_add(freed)];
+            let [written, _] = self.flows.entry(osd).or_default();
+            *written = written.saturating_add(bytes);
+        }
+    }
+
+    fn free(&mut self, osds: &[OsdId], bytes: u64) {
+        for &osd in osds {
+            let [_, freed] = self.flows.entry(osd).or_default();
+            *freed = freed.saturating_add(bytes);
         }
     }
 }
@@ -69,13 +81,15 @@ pub(crate) fn check_room(
     context: &Context<'_>,
     pool: PoolId,
 ) -> Result<(), Failure> {
+    // A PG without a report would count as empty.
     let started = with_shards(&draft.state.osdmap, pool).filter(|(_, pool)| pool.started);
     let mut pgs = started.flat_map(|(id, it)| (0..it.pg_num).map(move |seed| PgId::new(id, seed)));
     if let Some(pg) = pgs.find(|pg| !context.memory.pgs.contains_key(pg)) {
         let text = format!("nothing was done: PG {pg} has not reported its size. Try again");
         return Err(Failure::new(ErrorCode::Busy, text));
     }
-    let (usage, ratios) = (super::usage(draft.state, context), draft.ratios());
+
+    let usage = super::usage(draft.state, context);
     let outcome = balancer::plan(draft, &usage);
     let shard_pool =
         draft.pool(pool).filter(|it| it.erasure().is_some()).and_then(Pool::shard_pool);
@@ -84,12 +98,18 @@ pub(crate) fn check_room(
             "the shards need {osd}, which is drained. Choose a smaller profile"
         )));
     }
+
     let targets = outcome.targets;
+    let ratios = draft.ratios();
     let [nearfull, full] =
         [ratios.nearfull_permille, ratios.full_permille].map(|it| f64::from(it) / 10.0);
     for osd in forecast::without_bound(draft, &usage, &targets, None)?.osds {
         let [now, then] = [osd.used_ratio, osd.final_ratio].map(|ratio| ratio * 100.0);
-        if osd.bytes_in > 0 && (then > nearfull.max(now) || now >= full) {
+
+        // An OSD may stay above nearfull if it ends no fuller. A full one cannot take even the
+        // first new stripe, which is written before anything is freed.
+        let lacks_room = then > nearfull.max(now) || now >= full;
+        if osd.bytes_in > 0 && lacks_room {
             return Err(refused(format!(
                 "there is no room: osd.{} would receive {}, and go from {now:.1} to {then:.1} % \
                  (nearfull is {nearfull} %, full {full} %). Add disks, or delete data",
