@@ -1,4 +1,15 @@
-//! Two sites with a witness.
+//! Two sites with a witness: a third place that has only a monitor.
+//!
+//! ```text
+//!     first site               witness               second site
+//!   n monitors  -------------  1 monitor  ---------  n monitors
+//!   `copies` replicas  ----------------------------  `copies` replicas of each PG
+//! ```
+//!
+//! Any two of the three places have a majority of the monitors, and either site has `min_size`
+//! replicas. So the cluster survives the loss of one place. If only the link between the sites is
+//! cut, the monitors keep one of them (`leader/links/choice.rs`). The `*_risk` functions say where
+//! a cluster departs from this picture.
 //!
 //! The CRUSH map has all the state: the rule [`RULE`], and the two datacenters under its root. So
 //! plans, reverts and the recovery of monitors need no more.
@@ -13,11 +24,13 @@ use std::net::{IpAddr, SocketAddr};
 
 pub(crate) const RULE: &str = "two_sites";
 pub(crate) const SITE_TYPE: &str = "datacenter";
+/// The index of the site that stays if a cut link leaves two equal sides.
+pub(crate) const FIRST_SITE: usize = 0;
 
 pub(crate) struct Sites {
-    /// The first wins a tie.
     names: [String; 2],
     osds: [BTreeSet<OsdId>; 2],
+    /// The index of the site of each host, and of each other CRUSH bucket in one.
     hosts: BTreeMap<String, usize>,
     pub rule: u32,
     /// The replicas in each site.
@@ -29,24 +42,33 @@ pub(crate) fn ip_of(address: &str) -> Option<IpAddr> {
 }
 
 impl Sites {
+    /// `None` unless the rule exists, and its root has exactly two sites that are not empty.
     pub fn of(crush: &CrushMap) -> Option<Sites> {
-        let (rule, site_type) = (crush.rule_by_name(RULE)?, crush.type_id(SITE_TYPE)?);
+        let rule = crush.rule_by_name(RULE)?;
+        let site_type = crush.type_id(SITE_TYPE)?;
+
+        // The rule takes a root, chooses the sites in it, and then `num` replicas in each.
         let [Step::Take { item, .. }, Step::Choose { .. }, Step::Choose { num, .. }, Step::Emit] =
             rule.steps[..]
         else {
             return None;
         };
+
         let below = |id: i32| {
             let items = crush.bucket(id).into_iter().flat_map(|bucket| &bucket.items);
             items.filter_map(|item| crush.bucket(item.id))
         };
         let sites = below(item).filter(|it| it.type_id == site_type && !it.items.is_empty());
         let sites: [_; 2] = Vec::from_iter(sites).try_into().ok()?;
-        let (mut hosts, mut pending) = (BTreeMap::new(), vec![(sites[0], 0), (sites[1], 1)]);
+
+        // Racks or rooms may lie between a site and its hosts.
+        let mut hosts = BTreeMap::new();
+        let mut pending = vec![(sites[0], 0), (sites[1], 1)];
         while let Some((bucket, site)) = pending.pop() {
             hosts.insert(bucket.name.clone(), site);
             pending.extend(below(bucket.id).map(|child| (child, site)));
         }
+
         Some(Sites {
             names: sites.map(|site| site.name.clone()),
             osds: sites.map(|site| osds_below(crush, site.id).into_iter().collect()),
@@ -90,6 +112,7 @@ impl Sites {
         self.osds.iter().all(|osds| !osds.is_disjoint(&reached)) || self.owns_rule(crush, rule)
     }
 
+    /// A pool needs all replicas that the rule places, and must serve with those of one site.
     pub fn check_sizes(&self, size: u32, min_size: u32) -> Result<(), Failure> {
         let copies = self.copies;
         if size == 2 * copies && min_size <= copies {
@@ -110,8 +133,12 @@ impl Sites {
                 mons.filter(|(name, it)| self.site_of_daemon(map, name, &it.address) == site);
             Vec::from_iter(here.map(|(name, _)| format!("mon.{name}")))
         };
-        let ([first, second], outside) = ([0, 1].map(|site| at(Some(site))), at(None));
+        let [first, second] = [0, 1].map(|site| at(Some(site)));
+        let outside = at(None);
+
+        // Either site then has a majority with the witness, and so have both sites without it.
         let is_even = first.len() == second.len() && !first.is_empty() && outside.len() == 1;
+
         let list = |mons: &[String]| if mons.is_empty() { "none".into() } else { mons.join(", ") };
         (!is_even).then(|| {
             format!(
@@ -132,12 +159,14 @@ impl Sites {
         if !self.spans(map.crush(), pool.rule) {
             return None;
         }
-        self.names.iter().zip(&self.osds).find_map(|(site, osds)| {
+
+        self.names.iter().zip(&self.osds).find_map(|(site, lost)| {
             let stops = |seed: &u32| {
                 let members = map.pg_members(PgId::new(id, *seed)).iter();
-                members.filter(|osd| !osds.contains(osd)).count() < pool.min_size as usize
+                members.filter(|osd| !lost.contains(osd)).count() < pool.min_size as usize
             };
-            let (count, name) = ((0..pool.pg_num).filter(stops).count(), &pool.name);
+            let count = (0..pool.pg_num).filter(stops).count();
+            let name = &pool.name;
             (count > 0)
                 .then(|| format!("pool '{name}' has {count} PGs that stop without site {site}"))
         })
@@ -147,8 +176,11 @@ impl Sites {
     pub fn server_risk(&self, map: &OsdMap, fsmap: &nacre_maps::FsMap) -> Option<String> {
         let mut places =
             fsmap.servers.values().map(|it| self.site_of_daemon(map, &it.host, &it.address));
-        let first = places.next()??;
-        (places.all(|site| site == Some(first)) && !fsmap.file_systems.is_empty())
-            .then(|| format!("all running metadata servers are in site {}", self.names[first]))
+
+        // A server outside both sites survives the loss of either.
+        let Some(Some(only_site)) = places.next() else { return None };
+        let are_together = places.all(|site| site == Some(only_site));
+        (are_together && !fsmap.file_systems.is_empty())
+            .then(|| format!("all running metadata servers are in site {}", self.names[only_site]))
     }
 }
