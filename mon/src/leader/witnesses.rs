@@ -1,5 +1,19 @@
 //! The leader's part in noticing stores that have gone back in time: it waits for the OSDs after a
 //! restart, records their marks, and records the peers that have seen more than its own history.
+//!
+//! Monitors that were all restored cannot tell by themselves. Only a peer that has seen their later
+//! changes can, as a *witness*. So a leader changes nothing until it has given the OSDs the time to
+//! show their anchors:
+//!
+//! ```text
+//!           enough OSDs were heard
+//!  waiting ------------------------> making changes
+//!     |                                    |
+//!     +---- a witness is recorded ---------+----> halted, until the lost history is back, or an
+//!                                                 operator has chosen one
+//!
+//!  a report is `Ahead` or `Forked` --> suspect --> still so between two batches --> witness
+//! ```
 
 use super::{Frame, Memory};
 use crate::draft::Draft;
@@ -25,6 +39,7 @@ pub(crate) struct Witnesses {
     /// A follower can publish a state before the leader has applied it, so these are judged again
     /// when no batch is in flight.
     suspects: BTreeMap<EntityName, Report>,
+    /// The marks that have been reported, and wait for a batch.
     marks: BTreeMap<OsdId, Mark>,
     /// When each daemon last showed another history.
     last_shown: BTreeMap<EntityName, Instant>,
@@ -58,40 +73,61 @@ impl Witnesses {
         if !state.osdmap.has(Feature::RestoredStores) {
             return true;
         }
-        let (verdict, mark) = (state.judge(entity.kind(), &report), report.mark);
-        let rank = |one: &Report| (one.anchor.as_ref().map(|at| at.rank()), one.osdmap_epoch);
-        if matches!(verdict, Verdict::Ahead | Verdict::Forked) {
-            if !matches!(entity, EntityName::Client(_)) {
-                self.last_shown.insert(entity.clone(), now);
-            }
-            let known = state.timeline.peers.witnesses.get(&entity.to_string());
-            if known.is_none_or(|known| rank(known) < rank(&report)) {
-                self.suspects.insert(entity.clone(), report);
-            }
+
+        let verdict = state.judge(entity.kind(), &report);
+        let mark = report.mark;
+        if is_evidence(verdict) {
+            self.suspect(now, state, entity, report);
         }
-        if verdict > Verdict::Ahead {
+
+        // A peer that is ahead may only have met a faster monitor. The others are of another
+        // history.
+        if matches!(verdict, Verdict::Forked | Verdict::Discarded) {
             return false;
         }
-        let EntityName::Osd(osd) = *entity else { return true };
-        let both = mark.zip(state.mark(osd)).filter(|(mark, known)| mark.store == known.store);
-        let Some((mark, known)) = both else { return true };
+        match (entity, mark) {
+            (&EntityName::Osd(osd), Some(mark)) => self.hear_mark(state, osd, mark),
+            _ => true,
+        }
+    }
+
+    fn suspect(&mut self, now: Instant, state: &Service, entity: &EntityName, report: Report) {
+        if !matches!(entity, EntityName::Client(_)) {
+            self.last_shown.insert(entity.clone(), now);
+        }
+
+        // A witness repeats its report, which is worth another Raft entry only if it has advanced.
+        let rank = |one: &Report| (one.anchor.as_ref().map(|at| at.rank()), one.osdmap_epoch);
+        let known = state.timeline.peers.witnesses.get(&entity.to_string());
+        if known.is_none_or(|known| rank(known) < rank(&report)) {
+            self.suspects.insert(entity.clone(), report);
+        }
+    }
+
+    /// Returns whether the message that came with the mark counts.
+    fn hear_mark(&mut self, state: &Service, osd: OsdId, mark: Mark) -> bool {
+        // The marks of a replaced store say nothing about the present one.
+        let Some(known) = state.mark(osd).filter(|known| known.store == mark.store) else {
+            return true;
+        };
+
         if is_news(mark, known) {
             let waiting = self.marks.entry(osd).or_insert(mark);
-            let is_restored = waiting.is_restored || mark.is_restored;
-            *waiting = Mark { is_restored, ..mark };
+            *waiting = superseding(*waiting, mark);
         }
+
         // The OSD itself concludes that it has gone back, because this message may only be late.
         mark.number >= known.number || mutant!(RestoredOsdTrusted)
     }
 
     /// Records the suspects that are witnesses. Returns whether the leader may change the state.
     pub fn review(&mut self, draft: &mut Draft<'_>, frame: &Frame<'_>) -> bool {
-        let (state, known) = (draft.state, &draft.state.timeline.peers.witnesses);
+        let state = draft.state;
+        let known = &state.timeline.peers.witnesses;
         for (entity, report) in std::mem::take(&mut self.suspects) {
             let has_room =
                 known.len() < CLIENT_WITNESSES_MAX || !matches!(entity, EntityName::Client(_));
-            let verdict = state.judge(entity.kind(), &report);
-            if has_room && matches!(verdict, Verdict::Ahead | Verdict::Forked) {
+            if has_room && is_evidence(state.judge(entity.kind(), &report)) {
                 if !known.contains_key(&entity.to_string()) {
                     let text = format!("{entity} has seen changes that the monitors lack");
                     draft.log(LogLevel::Error, "mon", text);
@@ -99,14 +135,17 @@ impl Witnesses {
                 draft.peers.witnesses.insert(entity.to_string(), report);
             }
         }
+
         let asked = self.asked_osd.take().map(|osd| osd.0);
         draft.peers.asked_osd = asked.filter(|_| asked != state.timeline.peers.asked_osd);
+
         self.has_heard_osds = !self.is_waiting(state) || self.has_heard_enough(state, frame);
         self.has_heard_osds && known.is_empty() && draft.peers.witnesses.is_empty()
     }
 
     /// Whether the leader still waits for the OSDs.
     pub fn is_waiting(&self, state: &Service) -> bool {
+        // Waiting makes sense only if some OSD has seen a map, and can still connect.
         let may_speak = |osd| state.auth.contains(&EntityName::Osd(osd));
         !self.has_heard_osds
             && state.osdmap.has(Feature::RestoredStores)
@@ -115,14 +154,30 @@ impl Witnesses {
     }
 
     fn has_heard_enough(&self, state: &Service, frame: &Frame<'_>) -> bool {
+        // Without any OSD there is no evidence, however long the wait.
         let Some(first_heard) = self.first_heard else { return false };
         let osds = || state.osdmap.osds();
+
+        // If all OSDs that are up still run as the osdmap says, only the leader has changed.
         let have_kept_running = self.heard.values().any(|&has| has)
             && osds().all(|(id, info)| !info.up || self.heard.get(&id) == Some(&true));
+        // After a restart, any daemon may be the one that was not restored.
         let are_all_heard = frame.quorum.silent.is_empty()
             && osds().all(|(id, info)| !info.is_in() || self.heard.contains_key(&id));
+
+        // A dead daemon must not keep the cluster down. One that returns later can still halt it.
         have_kept_running || are_all_heard || frame.now.since(first_heard) >= STRAGGLER_WAIT
     }
+}
+
+/// Whether a peer has seen changes that this history lacks, and no operator has discarded them.
+fn is_evidence(verdict: Verdict) -> bool {
+    matches!(verdict, Verdict::Ahead | Verdict::Forked)
+}
+
+/// A newer mark keeps the flag of a restore. Only the leader clears that, once no PG waits.
+fn superseding(old: Mark, new: Mark) -> Mark {
+    Mark { is_restored: old.is_restored || new.is_restored, ..new }
 }
 
 fn is_news(mark: Mark, known: Mark) -> bool {
@@ -138,7 +193,10 @@ pub(crate) fn restored_osds(state: &Service) -> Vec<(OsdId, Mark)> {
 
 /// Adds the marks that were reported since the last call to the batch.
 pub(super) fn record_marks(draft: &mut Draft<'_>, memory: &mut Memory, now: Instant) {
-    let (state, map) = (draft.state, &draft.state.osdmap);
+    let state = draft.state;
+    let map = &state.osdmap;
+
+    // A restore is over once all PGs have been active since the OSD booted again.
     for (osd, mark) in restored_osds(state) {
         let booted = map.osd(osd).filter(|info| info.up).map_or(u64::MAX, |info| info.up_from().0);
         let is_active =
@@ -148,6 +206,7 @@ pub(super) fn record_marks(draft: &mut Draft<'_>, memory: &mut Memory, now: Inst
             draft.peers.marks.insert(osd.0, Mark { is_restored: false, ..mark });
         }
     }
+
     for (osd, mark) in std::mem::take(&mut memory.witnesses.marks) {
         let known = draft.peers.marks.get(&osd.0).copied().or(state.mark(osd));
         let Some(known) = known.filter(|at| at.store == mark.store && is_news(mark, *at)) else {
@@ -157,8 +216,7 @@ pub(super) fn record_marks(draft: &mut Draft<'_>, memory: &mut Memory, now: Inst
             let text = format!("{osd} has gone back in time, and is rebuilt from other replicas");
             draft.log(LogLevel::Warning, "mon", text);
         }
-        let is_restored = known.is_restored || mark.is_restored;
-        draft.peers.marks.insert(osd.0, Mark { is_restored, ..mark });
+        draft.peers.marks.insert(osd.0, superseding(known, mark));
     }
 }
 

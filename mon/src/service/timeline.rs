@@ -3,6 +3,15 @@
 //!
 //! Log lines, answers and witnesses do not count as changes. A quorum that only waits therefore stays
 //! an ancestor of the history that it has lost, and can catch up with it.
+//!
+//! Each change has a *position* and a hash that is chained over all before it. An anchor names one
+//! position. How it is checked depends on its age:
+//!
+//! ```text
+//!  --- before the eras ---|------- eras -------|----- recent -----|--- not reached --->  position
+//!      trusted              by its era's hash    by its own hash  ^    `Ahead`
+//!                           `Shared` if that matches, or `Forked` present
+//! ```
 
 use super::{Batch, Service};
 use nacre_history::{Anchor, Mark, Report, Verdict};
@@ -15,11 +24,13 @@ use std::collections::BTreeMap;
 const ERAS_MAX: usize = 10_000;
 /// A leader that is restored with its memory forks within an era, which only exact hashes show.
 const RECENT_MAX: usize = 1_000;
+/// A daemon of a history whose hashes were dropped counts as a witness again.
 const DISCARDED_MAX: usize = 20_000;
 
 /// The changes from one new osdmap or leader to the next.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 struct Era {
+    /// Its first position, and the hash there.
     #[prost(uint64, tag = "1")]
     first: u64,
     #[prost(fixed64, tag = "2")]
@@ -49,6 +60,7 @@ pub(crate) struct Timeline {
     /// The hashes of the last positions, ending with the present one.
     #[prost(fixed64, repeated, tag = "3")]
     pub recent: Vec<u64>,
+    /// The term and the ID of the leader that has made the last change.
     #[prost(uint64, tag = "4")]
     leadership: u64,
     /// Hashes of states and osdmaps of the histories that operators have chosen against.
@@ -63,6 +75,7 @@ fn keep_last<T>(list: &mut Vec<T>, count: usize) {
 }
 
 impl Timeline {
+    /// One witness stops all changes, because each would take this history further from the other.
     pub fn is_halted(&self) -> bool {
         !self.peers.witnesses.is_empty()
     }
@@ -95,9 +108,13 @@ impl Timeline {
         let Some(age) = self.anchor.position.checked_sub(anchor.position) else {
             return Some(Verdict::Ahead);
         };
+
         let is_shared = match self.recent.iter().rev().nth(age as usize) {
             Some(&hash) => hash == anchor.hash,
-            None => self.eras.iter().rfind(|era| era.first <= anchor.position)?.hash == anchor.era,
+            None => {
+                let era = self.eras.iter().rfind(|era| era.first <= anchor.position)?;
+                era.hash == anchor.era
+            }
         };
         Some(if is_shared { Verdict::Shared } else { Verdict::Forked })
     }
@@ -130,19 +147,27 @@ impl Service {
             timeline.peers.witnesses.extend(peers.witnesses);
             timeline.peers.asked_osd = peers.asked_osd.or(timeline.peers.asked_osd);
         }
+
+        // After a skip, the anchor's position has no hash yet, so any batch serves as a change.
         let is_skipped = timeline.eras.is_empty() && timeline.anchor.position > 0;
         if !self.osdmap.has(Feature::RestoredStores) || !(batch.is_change() || is_skipped) {
             return;
         }
-        let (position, hash) = (timeline.anchor.position + 1, self.hash);
+        let position = timeline.anchor.position + 1;
+        let hash = self.hash;
+
+        // Monitors that restart from restored disks elect a leader, so their fork begins an era.
         // The upper bits of a nonce are the leader's term and ID.
-        let leadership = std::mem::replace(&mut timeline.leadership, batch.nonce >> 24);
-        if batch.osdmap.is_some() || leadership != timeline.leadership || timeline.eras.is_empty() {
+        let leadership = batch.nonce >> 24;
+        let has_new_leader = leadership != timeline.leadership;
+        timeline.leadership = leadership;
+        if batch.osdmap.is_some() || has_new_leader || timeline.eras.is_empty() {
             timeline.eras.push(Era { first: position, hash });
             keep_last(&mut timeline.eras, ERAS_MAX);
             timeline.anchor.era = hash;
             timeline.peers.marks.retain(|&id, _| self.osdmap.osd(OsdId(id)).is_some());
         }
+
         timeline.recent.push(hash);
         keep_last(&mut timeline.recent, RECENT_MAX);
         timeline.anchor = Anchor {
@@ -172,27 +197,37 @@ impl Service {
 
     /// The one check of a peer's history against this one. The report must be verified.
     pub fn judge(&self, sender: EntityKind, report: &Report) -> Verdict {
-        let (timeline, none) = (&self.timeline, Anchor::default());
+        let none = Anchor::default();
         let anchor = report.anchor.as_ref().unwrap_or(&none);
-        let by_anchor = timeline.compare(anchor);
-        let by_osdmap = match Epoch(report.osdmap_epoch) {
-            Epoch::ZERO => None,
-            epoch if epoch > self.osdmap.epoch() => Some(Verdict::Ahead),
-            epoch => {
-                let other = self.osdmap_hash(epoch).filter(|&hash| hash != report.osdmap_hash);
-                other.map(|_| Verdict::Forked)
-            }
-        };
-        let verdict = by_anchor.max(by_osdmap);
+
+        // The worse of the two kinds of evidence counts. `None` means that neither says anything.
+        let verdict = self.timeline.compare(anchor).max(self.objection_to_osdmap(report));
         if verdict == Some(Verdict::Shared) || mutant!(ForkIgnored) {
             return Verdict::Shared;
         }
-        // A daemon with a store is discarded only by name, so that a third history is noticed.
-        let has_store = matches!(sender, EntityKind::Mon | EntityKind::Osd);
-        let is_discarded = anchor.choices < timeline.anchor.choices
-            && ((!has_store && verdict.is_some())
-                || hashes_of(report).any(|hash| timeline.discarded.contains(&hash)));
-        if is_discarded { Verdict::Discarded } else { verdict.unwrap_or(Verdict::Shared) }
+
+        // A peer that has missed an operator's choice may be of the history that lost. A daemon
+        // with a store is discarded only by its hashes, so that a third history is noticed.
+        if anchor.choices < self.timeline.anchor.choices {
+            let has_store = matches!(sender, EntityKind::Mon | EntityKind::Osd);
+            let is_listed = hashes_of(report).any(|hash| self.timeline.discarded.contains(&hash));
+            if is_listed || (!has_store && verdict.is_some()) {
+                return Verdict::Discarded;
+            }
+        }
+
+        // What is too old to be checked is trusted, or a long absence would halt the cluster.
+        verdict.unwrap_or(Verdict::Shared)
+    }
+
+    /// `None` unless the peer's osdmap contradicts this history. An equal one proves nothing about
+    /// the other maps.
+    fn objection_to_osdmap(&self, report: &Report) -> Option<Verdict> {
+        match Epoch(report.osdmap_epoch) {
+            Epoch::ZERO => None,
+            epoch if epoch > self.osdmap.epoch() => Some(Verdict::Ahead),
+            epoch => (self.osdmap_hash(epoch)? != report.osdmap_hash).then_some(Verdict::Forked),
+        }
     }
 
     /// `None` if the epoch is not in the history.
