@@ -7,6 +7,9 @@ use prost::Message;
 
 /// An omap from a mirror's ID to its record. It also carries the mirrors' locks.
 pub const REGISTRY: &str = "mirrors";
+
+// The stored values of `Kind`, `Role` and `State` in `nacre-mirroring`, which depends on this
+// crate.
 const KIND_GROUP: i32 = 1;
 const ROLE_DEMOTED: i32 = 2;
 const ROLE_COPY: i32 = 3;
@@ -34,7 +37,7 @@ impl Mirror {
         let pairs = if_found(pool.object(REGISTRY).omap("").await)?.unwrap_or_default();
         // The job reports a damaged record, which must not block the pool's other images.
         let all = pairs.into_iter().filter_map(|(_, record)| Mirror::decode(record).ok());
-        Ok(all.filter(|one| one.role <= ROLE_COPY && ids.iter().any(|id| one.has(id))).collect())
+        Ok(all.filter(|one| !one.is_leaving() && ids.iter().any(|id| one.has(id))).collect())
     }
 
     /// The mirror of the group that has these images.
@@ -46,6 +49,11 @@ impl Mirror {
         self.members.iter().any(|member| member == id)
     }
 
+    /// The two roles after `Copy` are those of a mirror that is being disabled.
+    fn is_leaving(&self) -> bool {
+        self.role > ROLE_COPY
+    }
+
     pub fn is_sealed(&self) -> bool {
         matches!(self.role, ROLE_DEMOTED | ROLE_COPY)
     }
@@ -53,6 +61,8 @@ impl Mirror {
 
 /// Fails for a demoted primary whose last point may exist nowhere else.
 pub(crate) async fn check_removable(pool: &Pool, id: &str) -> Result<()> {
+    // A promotable peer has the last point. In a split brain the peer does not pull it, and
+    // removing this side is one way for the user to decide.
     let is_needed = |one: &Mirror| {
         one.role == ROLE_DEMOTED && !matches!(one.state, STATE_PROMOTABLE | STATE_SPLIT_BRAIN)
     };

@@ -60,11 +60,14 @@ pub(crate) async fn is_unfinished(site: &Site, id: &str) -> Result<bool> {
 }
 
 pub(crate) async fn unmirrored(site: &Site, mirrored: &BTreeSet<&Member>) -> Result<Named> {
-    let (mut images, mut found) = (site.pool.image_names().await?, Vec::new());
+    let mut found = Vec::new();
+    let mut images = site.pool.image_names().await?;
     images.retain(|id, _| !mirrored.contains(id));
     if images.is_empty() {
         return Ok(found);
     }
+
+    // A group counts only if none of its images is mirrored, and then stands for all of them.
     for name in site.pool.image_groups().await? {
         let members = if_found(resolve(site, Kind::Group, &name).await)?;
         if let Some(members) = members.filter(|all| all.iter().all(|id| images.contains_key(id))) {
@@ -72,6 +75,7 @@ pub(crate) async fn unmirrored(site: &Site, mirrored: &BTreeSet<&Member>) -> Res
             found.push((Kind::Group, name));
         }
     }
+
     for name in images.into_values() {
         let info = if_found(site.pool.image_info(&name).await)?;
         found.extend(info.filter(|it| !is_staged(it) && !it.removing).map(|_| (Kind::Image, name)));
@@ -80,7 +84,8 @@ pub(crate) async fn unmirrored(site: &Site, mirrored: &BTreeSet<&Member>) -> Res
 }
 
 pub(crate) async fn survey(site: &Site, record: &Record) -> Result<Survey> {
-    let (mut survey, mut last) = (Survey::default(), None);
+    let mut survey = Survey::default();
+    let mut last = None;
     for id in &record.members {
         let is_named = if_found(site.pool.image_of_id(id).await)?.is_some();
         let Some(image) = if_found(inspect(&site.pool, id).await)?.filter(|_| is_named) else {
@@ -88,6 +93,8 @@ pub(crate) async fn survey(site: &Site, record: &Record) -> Result<Survey> {
             continue;
         };
         survey.find_lost(record, &image.points);
+
+        // The digest covers all that a copy must repeat besides the data.
         let info: &ImageInfo = last.insert(image.info);
         survey.add(&[&info.name, &info.size.to_string()]);
         for one in info.snapshots.iter().filter(|one| mirror::is_mirrored(one)) {
@@ -97,6 +104,7 @@ pub(crate) async fn survey(site: &Site, record: &Record) -> Result<Survey> {
         let metadata = info.metadata.iter().filter(|(key, _)| mirror::is_mirrored_key(key));
         metadata.chain(&labels).for_each(|(key, value)| survey.add(&[key, value]));
     }
+
     let name = match last {
         Some(info) if record.kind() == Kind::Group => group_name(site, record, &info).await?,
         last => last.map(|info| info.name),
@@ -113,19 +121,29 @@ async fn group_name(site: &Site, record: &Record, member: &ImageInfo) -> Result<
     Ok(is_same.then(|| group.name().into()))
 }
 
+/// Whether any member's head differs from a point.
 async fn has_changed(site: &Site, record: &Record, point: u64) -> Result<bool> {
+    enum Stop {
+        Changed,
+        Failed(OpError),
+    }
+
     for id in &record.members {
         let image = inspect(&site.pool, id).await?;
         let point = image.points.get(&point).filter(|point| point.size == image.info.size);
         let Some(point) = point else { return Ok(true) };
         let delta = Delta::new(&site.pool, id, Some(point), None).await?;
+
         // The first difference ends the search, as an error would.
         let look = async |object| match delta.ranges(object).await {
             Ok(ranges) if ranges.is_empty() => Ok(()),
-            other => Err(other.map(|_| true)),
+            Ok(_) => Err(Stop::Changed),
+            Err(error) => Err(Stop::Failed(error)),
         };
-        if let Err(found) = concurrently(delta.objects(0), 16, look).await {
-            return found;
+        match concurrently(delta.objects(0), 16, look).await {
+            Ok(_) => {}
+            Err(Stop::Changed) => return Ok(true),
+            Err(Stop::Failed(error)) => return Err(error),
         }
         delta.verify().await?;
     }
@@ -176,6 +194,8 @@ pub(crate) async fn seal(site: &Site, record: &Record) -> Result<()> {
         }
         Ok(())
     };
+
+    // The images are released whether or not that has succeeded.
     let mut result = work.await;
     for image in owned {
         result = result.and(image.close().await);
@@ -191,14 +211,17 @@ pub(crate) async fn show(site: &Site, record: &Record) -> Result<()> {
     Ok(())
 }
 
+/// Removes the seals. A discarded copy goes to the trash first, so that no client can write to it.
 pub(crate) async fn unseal(site: &Site, record: &Record) -> Result<()> {
-    let (pool, is_discarded) = (&site.pool, record.role() == Role::Discarded);
+    let pool = &site.pool;
+    let is_discarded = record.role() == Role::Discarded;
     for id in stored(site, record).await? {
         // An image without a seal was restored by a user after an earlier attempt.
         if is_discarded
             && inspect(pool, id).await?.seal.is_some()
             && let Some(image) = if_found(pool.image_of_id(id).await)?
         {
+            // The group goes with its last image.
             if let Some(group) = pool.group_of(&image).await?
                 && record.kind() == Kind::Group
                 && group.images().await?.len() == 1

@@ -23,13 +23,20 @@ pub struct Link {
 }
 
 /// Its bytes count as in flight until it is dropped.
-pub(crate) struct Permit<'a>(&'a Link, u64);
+pub(crate) struct Permit<'a> {
+    link: &'a Link,
+    bytes: u64,
+}
 
 impl Link {
     pub fn new(bytes_per_second: Option<u64>) -> Link {
-        let (inflight_bytes, waiter, total_bytes) = Default::default();
-        let next = Mutex::new(Instant::ZERO);
-        Link { bytes_per_second, next, inflight_bytes, waiter, total_bytes }
+        Link {
+            bytes_per_second,
+            next: Mutex::new(Instant::ZERO),
+            inflight_bytes: Cell::new(0),
+            waiter: Cell::new(None),
+            total_bytes: Cell::new(0),
+        }
     }
 
     /// The bytes that were requested from the peer.
@@ -38,6 +45,7 @@ impl Link {
     }
 
     pub(crate) async fn admit(&self, cluster: &Cluster, bytes: u64) -> Permit<'_> {
+        // Only the holder of the lock waits for memory, so one waker is enough.
         let mut next = self.next.lock().await;
         poll_fn(|cx| {
             if self.inflight_bytes.get() < INFLIGHT_BYTES_MAX {
@@ -47,6 +55,7 @@ impl Link {
             Poll::Pending
         })
         .await;
+
         if let Some(rate) = self.bytes_per_second {
             let now = cluster.now();
             if *next > now {
@@ -54,15 +63,18 @@ impl Link {
             }
             *next = now.max(*next) + Duration::from_micros(bytes * 1_000_000 / rate.max(1));
         }
+
         self.inflight_bytes.update(|sum| sum + bytes);
         self.total_bytes.update(|sum| sum + bytes);
-        Permit(self, bytes)
+        Permit { link: self, bytes }
     }
 }
 
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
-        self.0.inflight_bytes.update(|sum| sum - self.1);
-        self.0.waiter.take().into_iter().for_each(Waker::wake);
+        self.link.inflight_bytes.update(|sum| sum - self.bytes);
+        if let Some(waiter) = self.link.waiter.take() {
+            waiter.wake();
+        }
     }
 }

@@ -18,9 +18,24 @@ pub enum Kind {
     Subvolume = 2,
 }
 
+/// A site's part in a mirror. Clients write only to a primary, and a transfer only to a copy.
+///
 /// ```text
-///  Primary <--> Switching --> Demoted --> Copy --> Switching        any --> Leaving
+///                    demote                  sealed, and the
+///   enable         ---------->               last point taken
+///  -------> Primary            Switching ------------------------> Demoted
+///                  <----------   ^   ^                               | |
+///                   unsealed     |   +------- promote --force -------+ | the peer's history
+///                                |                                     v includes this site's
+///                                +------------- promote ------------- Copy <------- first sync
+///
+///  Primary ---------------- disable -------------------> Leaving ----+
+///  Primary, Demoted, Copy - all members are removed ---> Leaving     +--> the record is removed
+///  Demoted, Copy ---------- disable, without a point --> Discarded --+
+///  Copy ------------------- the source is gone --------> Discarded
 /// ```
+///
+/// No arrow leads from `Primary` to `Copy`: nothing that a peer says makes a primary give up data.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Enumeration)]
 pub enum Role {
     Primary = 0,
@@ -28,11 +43,28 @@ pub enum Role {
     Switching = 1,
     /// The former primary. Its newest point is final, and the peer may take over from there.
     Demoted = 2,
+    /// It is sealed, and receives the peer's points.
     Copy = 3,
     /// Mirroring is being disabled.
     Leaving = 4,
     /// The same for a copy whose source is gone. It goes to the trash.
     Discarded = 5,
+}
+
+impl Role {
+    /// Whether the diagram has this arrow. `from` is `None` for a new record.
+    pub(crate) fn may_follow(self, from: Option<Role>) -> bool {
+        use Role::{Copy, Demoted, Discarded, Leaving, Primary, Switching};
+        match from {
+            Some(same) if same == self => true,
+            None => matches!(self, Primary | Copy),
+            Some(Primary) => matches!(self, Switching | Leaving),
+            Some(Switching) => matches!(self, Primary | Demoted),
+            Some(Demoted) => matches!(self, Copy | Switching | Leaving | Discarded),
+            Some(Copy) => matches!(self, Switching | Leaving | Discarded),
+            Some(Leaving | Discarded) => false,
+        }
+    }
 }
 
 /// The result of the last comparison with the peer.
@@ -41,11 +73,13 @@ pub enum State {
     Unknown = 0,
     /// The copy has no point of this lineage yet.
     Copying = 1,
+    /// The copy has a point of the primary, and receives the later ones.
     Following = 2,
     /// The primary is demoted, and the copy lacks its last point.
     Finishing = 3,
     /// The primary is demoted, and the copy has all of its data.
     Promotable = 4,
+    /// Neither site may replace its data with the other's, until a user decides.
     SplitBrain = 5,
     Unreachable = 6,
     /// This is a copy, and the peer has nothing to follow.
@@ -86,8 +120,10 @@ pub type Member = String;
 /// A transfer that has begun. The members' heads are undefined while there is one.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct Partial {
+    /// The point that is being received.
     #[prost(fixed64, tag = "1")]
     pub point: u64,
+    /// The newest point that both sites had when it began. Only the differences from it are sent.
     #[prost(fixed64, optional, tag = "2")]
     pub base: Option<u64>,
     /// The heads must first be set to the base.
@@ -191,26 +227,35 @@ impl Record {
         }
     }
 
+    /// The protocol relies on these bounds, also in a record that a peer has written.
     fn is_sound(&self) -> bool {
         let is_id =
             |id: &String| (1..=16).contains(&id.len()) && id.bytes().all(|c| c.is_ascii_hexdigit());
-        let members_max = if self.kind() == Kind::Group { GROUP_IMAGES_MAX } else { 1 };
-        self.members.iter().chain([&self.id]).all(is_id)
-            && (usize::from(!self.points.is_empty())..=members_max).contains(&self.members.len())
-            && Kind::try_from(self.kind).is_ok()
-            && Role::try_from(self.role).is_ok()
+        let has_valid_names = self.members.iter().chain([&self.id]).all(is_id)
             && self.name.len().max(self.source.len()) <= 255
-            && !self.name.contains(char::is_control)
+            && !self.name.contains(char::is_control);
+        let has_known_values =
+            Kind::try_from(self.kind).is_ok() && Role::try_from(self.role).is_ok();
+
+        // A new copy is recorded before its members are created, but it has them before a point.
+        let members_min = if self.points.is_empty() { 0 } else { 1 };
+        let members_max = if self.kind() == Kind::Group { GROUP_IMAGES_MAX } else { 1 };
+        let is_bounded = (members_min..=members_max).contains(&self.members.len())
             && self.terms.len() <= TERMS_MAX
-            && self.points.len() <= POINTS_MAX
-            && self.points.is_sorted_by(|older, newer| older.number < newer.number)
-            && self.newest().is_none_or(|point| point.number < u64::MAX)
+            && self.points.len() <= POINTS_MAX;
+
+        let points_ascend = self.points.is_sorted_by(|older, newer| older.number < newer.number);
+        let has_next_number = self.newest().is_none_or(|point| point.number < u64::MAX);
+
+        has_valid_names && has_known_values && is_bounded && points_ascend && has_next_number
     }
 
     /// Numbers the intervals. A point is due whenever this changes.
     pub fn slot(&self, now_ms: u64, pool_seconds: u64) -> u64 {
         let seconds = (now_ms / 1000).saturating_sub(self.start_seconds.into());
         let own = self.every_seconds.unwrap_or(pool_seconds).max(1);
+
+        // A longer interval than the pool's adds its points to those of the pool.
         seconds / own + if own > pool_seconds { seconds / pool_seconds } else { 0 }
     }
 

@@ -110,18 +110,27 @@ impl Site {
 
     /// The records that can be read, and why others cannot.
     pub async fn list_readable(&self) -> Result<(Vec<Record>, Option<OpError>)> {
-        let (mut all, mut damage, mut after, mut count) =
-            (Vec::new(), None, bytes::Bytes::new(), 0);
+        let mut all = Vec::new();
+        let mut damage = None;
+        let mut after = bytes::Bytes::new();
+        let mut count = 0;
+
+        // The registry may be the peer's, so its length is not trusted.
         while count <= 2 * MIRRORS_MAX {
             let page = if_found(self.registry().omap_page(&after, "", 0).await)?;
             let (pairs, has_more) = page.unwrap_or_default();
             for (key, value) in &pairs {
-                all.extend(Record::parse(key, value).map_err(|error| damage = Some(error)));
+                match Record::parse(key, value) {
+                    Ok(record) => all.push(record),
+                    Err(error) => damage = Some(error),
+                }
             }
+
             let Some((last, _)) = pairs.last().filter(|_| has_more) else {
                 return Ok((all, damage));
             };
-            (after, count) = (last.clone(), count + pairs.len());
+            after = last.clone();
+            count += pairs.len();
         }
         Ok((all, Some(OpError::new(ErrorCode::TooLarge, "there are too many mirrors to list"))))
     }
@@ -146,7 +155,11 @@ impl Site {
             Err(error) if error.code == ErrorCode::NotFound && named.is_some() => {
                 Ok(named.cloned())
             }
-            members => covering(&all, kind, &members?)?.map(Ok).or(damage.map(Err)).transpose(),
+            members => match (covering(&all, kind, &members?)?, damage) {
+                // The record that cannot be read may be the one.
+                (None, Some(damage)) => Err(damage),
+                (found, _) => Ok(found),
+            },
         }
     }
 
@@ -186,6 +199,7 @@ pub(crate) fn ends<T>(snapshots: &BTreeMap<u64, T>, (from, to): Span) -> Result<
     Ok((from.map(find).transpose()?, find(to)?))
 }
 
+/// The mirror that has any of these members. Fails if it is of another kind.
 pub(crate) fn covering(all: &[Record], kind: Kind, members: &[Member]) -> Result<Option<Record>> {
     let found = || all.iter().filter(|record| record.members.iter().any(|id| members.contains(id)));
     if let Some(record) = found().find(|record| record.kind() == kind) {

@@ -28,6 +28,13 @@ fn point_name(point: u64) -> String {
     format!("{POINT}{point:016x}")
 }
 
+/// A diff counts what a rollback has restored as changed, which would pass for a user's write. So a
+/// rollback to a point takes a *twin* snapshot, with which the next point is compared. Its ID is
+/// the inverse of the point's, and it is kept for as long as the point.
+fn twin_of(point: u64) -> u64 {
+    !point
+}
+
 fn catalogue(site: &Site) -> Subvolumes {
     Subvolumes::new(site.pool.cluster(), site.fs.as_deref().unwrap_or_default()).past_seal()
 }
@@ -95,11 +102,14 @@ pub(crate) async fn survey(site: &Site, record: &Record) -> Result<Survey> {
 
 pub(crate) async fn snapshot(site: &Site, record: &Record, (last, point): Span) -> Result<bool> {
     let (_, tree) = find(site, &record.members[0]).await?;
-    let (new, points) =
-        (tree.create_snapshot(ROOT, &point_name(point)).await?, points(&tree).await?);
-    let Some(old) = last.and_then(|last| points.get(&!last).or(points.get(&last))) else {
+    // Only two snapshots can be compared, so the new one is taken first, and removed if it is
+    // equal.
+    let new = tree.create_snapshot(ROOT, &point_name(point)).await?;
+    let points = points(&tree).await?;
+    let Some(old) = last.and_then(|last| points.get(&twin_of(last)).or(points.get(&last))) else {
         return Ok(true);
     };
+
     let mut diff = tree.diff(old, &new);
     loop {
         match diff.next().await {
@@ -109,6 +119,7 @@ pub(crate) async fn snapshot(site: &Site, record: &Record, (last, point): Span) 
             _ => return Ok(true),
         }
     }
+
     let listed: Vec<u64> = record.points.iter().map(|point| point.id).collect();
     prune(site, record, &listed).await.map(|()| false)
 }
@@ -161,15 +172,16 @@ pub(crate) async fn revert(site: &Site, record: &Record, point: Option<u64>) -> 
             evict_writer(site, &tree).await?;
             let points = points(&tree).await?;
             let snapshot = points.get(&point).ok_or_else(lost_point)?;
+
+            // The size 0 lifts the quota, which the point may exceed.
             set_size(site, &tree, 0).await?;
             unmounted(site, &tree, || tree.rollback(snapshot.id, true)).await?;
             set_size(site, &tree, size_at(snapshot)).await?;
-            // A diff counts what a rollback has restored as changed, which would pass for a user's
-            // write. So the next point is compared with a twin, under the inverted ID.
-            if let Some(old) = points.get(&!point) {
+
+            if let Some(old) = points.get(&twin_of(point)) {
                 tree.remove_snapshot(old.id).await?;
             }
-            tree.create_snapshot(ROOT, &point_name(!point)).await.map(drop)
+            tree.create_snapshot(ROOT, &point_name(twin_of(point))).await.map(drop)
         }
         (State::Trashed, Some(_)) => {
             let problem = "went to the trash during a transfer: restore it, or purge it";
@@ -210,9 +222,9 @@ pub(crate) async fn prune(site: &Site, record: &Record, keep: &[u64]) -> Result<
     let Some((_, tree)) = stored(site, record).await? else { return Ok(()) };
     let points = if_found(points(&tree).await)?.unwrap_or_default();
     check_lease(site).await?;
-    for (_, snapshot) in
-        points.iter().filter(|(point, _)| !keep.contains(point) && !keep.contains(&!**point))
-    {
+
+    let is_kept = |id: u64| keep.iter().any(|&point| id == point || id == twin_of(point));
+    for (_, snapshot) in points.iter().filter(|(id, _)| !is_kept(**id)) {
         if_found(tree.remove_snapshot(snapshot.id).await)?;
     }
     Ok(())

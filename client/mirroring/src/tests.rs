@@ -125,6 +125,23 @@ fn no_record_of_a_peer_moves_a_primary_or_panics() {
 }
 
 #[test]
+fn a_change_of_role_without_an_arrow_is_not_stored() {
+    mirrored(async |a, b, id| {
+        for (site, role) in [(a, Role::Copy), (a, Role::Discarded), (b, Role::Primary)] {
+            let before = site.get(id).await?;
+            let change = async |turn: &mut turn::Turn| {
+                turn.record.set_role(role);
+                turn.commit().await
+            };
+            let result = site.in_turn(id, turn::Priority::Command, change).await;
+            assert_eq!(code(result), ErrorCode::Internal, "{role:?}");
+            assert_eq!(site.get(id).await?, before);
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn a_peer_of_a_newer_release_is_refused_and_the_copy_stays() {
     mirrored(async |a, b, id| {
         let newer = Record { format: 1, ..a.get(id).await? };

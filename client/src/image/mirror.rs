@@ -2,6 +2,14 @@
 //!
 //! A *point* is a snapshot that users do not see. An image that is not the primary is *sealed*:
 //! only mirroring changes its content, and any other opening shows the point that the seal names.
+//!
+//! | An opening of a sealed image | Shows | May |
+//! |---|---|---|
+//! | At a snapshot | That snapshot | Read |
+//! | Read-only | The seal's point | Read |
+//! | Without ownership | The seal's point | Read, and remove snapshots that are not mirrored |
+//! | As an owner | Nothing: it is refused | |
+//! | By [`open`] | The head | Change anything |
 
 mod delta;
 mod receive;
@@ -174,15 +182,20 @@ pub async fn inspect(pool: &Pool, id: &str) -> Result<Inspected> {
 
 /// Opens an image past its seal. The opening has no watch, so that nobody waits for a killed job.
 pub async fn open(pool: &Pool, id: &str, options: OpenOptions) -> Result<Image> {
-    let (mut header, mut pool, mut lease) = (Header::read(pool, id).await?, pool.clone(), None);
+    let mut header = Header::read(pool, id).await?;
+    let mut pool = pool.clone();
+    let mut lease = None;
+
     if let Some(ownership) = options.owner {
         let object = pool.object(header_name(id));
         let owned = owner::acquire(&object, &header.fields.name, ownership, &options).await?;
         // A write that timed out could still land after the lock is released.
         pool = pool.under_lease(lease.insert(owned)).with_timeout(None);
+        // The previous owner may have changed the header until now.
         header = Header::read(&pool, id).await?;
         header = succession::count_owner(&pool, id, header, ownership).await?;
     }
+
     header.must_stay()?;
     let is_sole_owner = options.owner == Some(super::Ownership::Alone);
     let image = Image::new((pool, id.into()), header, (None, Purpose::Mirroring), options, lease)?;
@@ -209,15 +222,18 @@ pub async fn prune(image: &Image, keep: &[u64], spares_open: bool) -> Result<()>
         // A silent reader may show any point. Its watch expires if it is dead.
         let spares_all = !told.missed.is_empty() && count <= SILENT_POINTS_MAX;
         let is_open = |name: &str| spares_all || told.acks.iter().any(|ack| ack.reply == name);
+
         let remove = &mut |header: &mut Header| {
             for record in header.snaps.values_mut().filter(|record| is_unlisted(&record.name)) {
-                record.removed |= !(spares_open && is_open(&record.name));
+                let is_spared = spares_open && is_open(&record.name);
+                record.removed |= !is_spared;
             }
             header.drop_unneeded();
             Ok(())
         };
         image.change(remove).await?;
     }
+
     image.finish_removals().await?;
     Box::pin(release_reverted(image)).await
 }
@@ -226,12 +242,17 @@ pub async fn prune(image: &Image, keep: &[u64], spares_open: bool) -> Result<()>
 async fn release_reverted(image: &Image) -> Result<()> {
     let header = image.inner.state.borrow().header.clone();
     let mut targets = header.fields.rollbacks.iter().filter_map(|one| header.snaps.get(&one.to));
-    if image.info().parent.is_some() || !targets.any(|one| one.removed && is_point(&one.name)) {
+    let holds_removed_point = targets.any(|one| one.removed && is_point(&one.name));
+    // Flattening a cloned image would also copy its parent, which no user has asked for.
+    if !holds_removed_point || image.info().parent.is_some() {
         return Ok(());
     }
+
     if header.fields.seal.is_some() {
         return image.settle(&|_| ()).await;
     }
+
+    // A primary has other clients, whose notifications need a watch and a reply meanwhile.
     let options = OpenOptions { place: image.inner.place.clone(), ..OpenOptions::default() };
     let watching = image.pool().open_image_by_id(image.id(), options).await?;
     following(&[&watching], watching.settle(&|_| ())).await.and(watching.close().await)

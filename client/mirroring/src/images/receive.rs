@@ -1,8 +1,15 @@
 //! Brings one image from the base to a point, by way of the users' snapshots that it lacks.
 //!
-//! The peer keeps only the two points for this transfer, and its users may remove a snapshot at any
-//! time. So a first copy goes straight to the point and keeps that as an *anchor*. A snapshot
-//! that disappears then costs one step, and never the whole copy.
+//! The head moves in *steps*. Each applies the difference between two of the peer's snapshots, and
+//! is followed by a snapshot here. The peer's users may remove a snapshot at any time, and only the
+//! base and the point are sure to stay. A step whose snapshot has gone is undone by a rollback to
+//! the base. A first copy has no base, so it goes straight to the point, and keeps that state in a
+//! *fallback* snapshot. A removal then costs one step, and never the whole copy.
+//!
+//! ```text
+//!  with a base:   base -------------------------> snapshot 1 --> snapshot 2 --> point
+//!  first copy:    empty --> point (fallback) ---> snapshot 1 --> snapshot 2 --> point
+//! ```
 
 use super::{WINDOW, own_sealed, seal_of};
 use crate::follow::Transfer;
@@ -22,6 +29,12 @@ const REQUEST_RANGES_MAX: usize = 32;
 const CURSOR_PERIOD: Duration = Duration::from_secs(10);
 /// A request waits behind all others that are in flight on a slow link.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The fallback is named like a point, under the inverted ID. No record lists that, so it is pruned
+/// after the transfer.
+fn fallback_name(point: u64) -> String {
+    point_name(!point)
+}
 
 async fn original(transfer: &Transfer<'_>, index: usize) -> Result<Inspected> {
     transfer.turn.remote(inspect(&transfer.peer.pool, &transfer.source.members[index])).await
@@ -56,25 +69,35 @@ impl<'a> Receiver<'a, '_> {
         if source.info.object_bytes != image.object_bytes() {
             return Err(record.error(ErrorCode::Io, "has another object size on the peer"));
         }
+
+        // Renames come first, or a renamed snapshot would be removed and copied again.
         follow_renames(image, source).await?;
         mirror::retire_snapshots(image, &source.info, record.resync).await?;
         if record.point(partial.point).is_some() {
             return Ok(());
         }
+
+        // `reached` is the peer's snapshot that the head equals, or `None` while that is empty.
         let point = source.points.get(&partial.point).ok_or_else(lost_point)?;
         let mut reached = self.resume(partial).await?;
+
         let own = image.info();
         let is_missing = |one: &&Snapshot| {
             one.id < point.id && mirror::is_mirrored(one) && own.snapshot(&one.name).is_err()
         };
         for snapshot in source.info.snapshots.iter().filter(is_missing) {
-            if partial.base.is_none() && reached.is_none_or(|state| state == point) {
-                self.step(reached.replace(point), point, 0).await?;
-                mirror::record_snapshot(image, &point_name(!partial.point), 0).await?;
+            let needs_fallback = partial.base.is_none() && reached.is_none_or(|at| at == point);
+            if needs_fallback {
+                self.step(reached, point, 0).await?;
+                reached = Some(point);
+                mirror::record_snapshot(image, &fallback_name(partial.point), 0).await?;
             }
-            self.step(reached.replace(snapshot), snapshot, 0).await?;
+
+            self.step(reached, snapshot, 0).await?;
+            reached = Some(snapshot);
             mirror::record_snapshot(image, &snapshot.name, snapshot.created_ms).await?;
         }
+
         self.step(reached, point, 0).await?;
         mirror::record_snapshot(image, &point_name(partial.point), point.created_ms).await
     }
@@ -85,26 +108,37 @@ impl<'a> Receiver<'a, '_> {
         let point = |id: u64| source.points.get(&id).ok_or_else(lost_point);
         let base = partial.base.map(point).transpose()?;
         let Some(cursor) = partial.cursor else { return Ok(base) };
+
+        // The step can go on if the peer still has both of its ends.
         let all = || source.info.snapshots.iter().chain(source.points.values());
         let find = |id: u64| all().find(|one| one.id == id);
         let from = cursor.from.and_then(find);
-        if let Some(to) = find(cursor.to).filter(|_| from.is_some() == cursor.from.is_some()) {
-            return self.step(from, to, cursor.position).await.map(|()| Some(to));
+        let has_lost_start = cursor.from.is_some() && from.is_none();
+        if !has_lost_start && let Some(to) = find(cursor.to) {
+            self.step(from, to, cursor.position).await?;
+            return Ok(Some(to));
         }
-        self.image.rollback(&point_name(partial.base.unwrap_or(!partial.point))).await?;
+
+        // Otherwise the head is a mix of two states, of which one can no longer be read.
+        let known = partial.base.map_or_else(|| fallback_name(partial.point), point_name);
+        self.image.rollback(&known).await?;
         Ok(Some(base.unwrap_or(point(partial.point)?)))
     }
 
+    /// Takes the head from one of the peer's snapshots to another, from the object `position` on.
     async fn step(&mut self, from: Option<&Snapshot>, to: &Snapshot, position: u64) -> Result<()> {
         if from == Some(to) {
             return Ok(());
         }
+
+        // The cursor is stored before the first write, so that `resume` knows of this step.
         let member = self.index as u32;
         let mut cursor = Cursor { member, from: from.map(|one| one.id), to: to.id, position };
         self.transfer.save_cursor(cursor).await?;
         if self.image.size() != to.size {
             Box::pin(self.image.resize(to.size)).await?;
         }
+
         let peer = self.transfer.peer.pool.with_timeout(Some(READ_TIMEOUT));
         let delta = Delta::new(&peer, &self.source.info.id, from, Some(to));
         let delta = self.transfer.turn.remote(Box::pin(delta)).await?;
@@ -114,6 +148,9 @@ impl<'a> Receiver<'a, '_> {
             let objects = delta.objects(cursor.position).take_while(|_| cluster.now() < until);
             let objects = objects.fuse().inspect(|object| cursor.position = object + 1);
             self.copy_all(&delta, objects).await?;
+
+            // A snapshot that was removed meanwhile may have read as anything, so the cursor moves
+            // only if both still exist.
             if !mutant!(MirrorPointUnchecked) {
                 self.transfer.turn.remote(delta.verify()).await?;
             }
@@ -160,6 +197,8 @@ async fn follow_renames(image: &Image, source: &Inspected) -> Result<()> {
         let is_alike = |one: &&Snapshot| (one.created_ms, one.size) == (old.created_ms, old.size);
         let alike: Vec<_> =
             own.snapshots.iter().chain(&theirs.snapshots).filter(is_alike).collect();
+
+        // The first is `old` itself. The only other one must have a name that is new here.
         if let [_, new] = alike[..]
             && own.snapshot(&new.name).is_err()
         {
@@ -186,7 +225,7 @@ fn requests(ranges: Vec<Range<u64>>) -> Vec<(u64, Vec<Range<u64>>)> {
     all
 }
 
-/// Copies names, labels and metadata. A conflict of names so never holds up the data.
+/// Copies names, labels and metadata.
 pub(crate) async fn describe(transfer: &Transfer<'_>) -> Result<()> {
     let (turn, pool) = (&*transfer.turn, &transfer.turn.site.pool);
     let mut renames = Vec::new();
@@ -204,6 +243,7 @@ pub(crate) async fn describe(transfer: &Transfer<'_>) -> Result<()> {
         }
         renames.push((id, source.name));
     }
+
     let rename_all = async || {
         let mut renamed = Ok(());
         for (id, to) in &renames {
@@ -223,7 +263,8 @@ pub(crate) async fn describe(transfer: &Transfer<'_>) -> Result<()> {
 
 /// If another copy has the name, this one frees its own, so that the two can swap.
 async fn rename(pool: &Pool, id: &str, from: &str, to: &str) -> Result<()> {
-    let (renamed, aside) = (mirror::rename(pool, id, from, to).await, format!("renaming-{id}"));
+    let renamed = mirror::rename(pool, id, from, to).await;
+    let aside = format!("renaming-{id}");
     if renamed.as_ref().is_err_and(|error| error.code == ErrorCode::AlreadyExists)
         && from != aside
         && inspect(pool, &pool.image_id(to).await?).await?.seal.is_some()

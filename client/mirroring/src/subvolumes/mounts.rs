@@ -39,6 +39,8 @@ async fn mount(site: &Site, tree: &Tree, place: &str) -> Result<(FileSystem, Box
 
 pub(crate) async fn receive(transfer: &mut Transfer<'_>, _: usize, partial: Partial) -> Result<()> {
     let (turn, site) = (&*transfer.turn, &transfer.turn.site.clone());
+
+    // Stage 1: find the snapshots. That of the point is taken last, so with it all is done.
     let (_, tree) = find(site, &turn.record.members[0]).await?;
     let mut own = points(&tree).await?;
     if own.contains_key(&partial.point) {
@@ -49,12 +51,17 @@ pub(crate) async fn receive(transfer: &mut Transfer<'_>, _: usize, partial: Part
     let source =
         Source { tree: peer, point: theirs.remove(&partial.point).ok_or_else(lost_point)? };
     let base = |id: u64| Some(Base { theirs: theirs.remove(&id)?, own: own.remove(&id)? });
-    let (base, position) = (partial.base.and_then(base), partial.cursor.map(|it| it.position));
+    let base = partial.base.and_then(base);
+    let position = partial.cursor.map(|cursor| cursor.position);
+
+    // Stage 2: clear up after an interrupted transfer. A diff applies only to its exact base.
     evict_writer(site, &tree).await?;
     if position == Some(APPLYING) && base.is_some() {
         revert(site, &turn.record, partial.base).await?;
     }
-    // The tree can be larger on its way than at either end.
+
+    // Stage 3: mount both sides, and copy. The quotas are lifted, because the tree can be larger
+    // on its way than at either end.
     set_size(site, &tree, 0).await?;
     let (from, _peer_client) =
         turn.remote(mount(transfer.peer, &source.tree, READER_PLACE)).await?;
@@ -77,12 +84,15 @@ pub(crate) async fn receive(transfer: &mut Transfer<'_>, _: usize, partial: Part
         .await;
         copied.and(join(from.unmount(), to.unmount()).await.1.map_err(failed))
     };
+
     let copied = match select(pin!(work), pin!(join(from.run(), to.run()))).await {
         Either::Left((copied, _)) => copied,
         Either::Right((_, work)) => work.await,
     };
     let refusal = from.refusal().or(to.refusal());
     copied.map_err(|error| refusal.map_or(error, |why| OpError::new(ErrorCode::Io, why)))?;
+
+    // Stage 4: take the snapshot. What was read counts only if the peer still has the point.
     if !transfer.turn.remote(points(&source.tree)).await?.contains_key(&partial.point) {
         return Err(lost_point());
     }
@@ -91,6 +101,7 @@ pub(crate) async fn receive(transfer: &mut Transfer<'_>, _: usize, partial: Part
     tree.create_snapshot(ROOT, &point_name(partial.point)).await.map(drop)
 }
 
+/// Applies the diff from the base. Without one, it empties the tree and walks the whole point.
 async fn copy(
     transfer: &mut Transfer<'_>,
     source: &Source,
@@ -108,6 +119,8 @@ async fn copy(
                 result => return result,
             }
         }
+
+        // A walk skips the files that look done, so the old ones must be durably gone before it.
         copier.empty(ROOT).await.and(mounts.1.sync_all().await.map_err(failed))?;
         transfer.save_cursor(Cursor { position: WALKING, ..Cursor::default() }).await?;
     }

@@ -14,20 +14,24 @@ pub async fn create_copy(pool: &Pool, source: &ImageInfo, seal: Seal) -> Result<
     let ImageInfo { name, order, created_ms, mut id, .. } = source.clone();
     check_name("image", &name)?;
     Layout::new(order)?;
+
+    // An earlier call may have finished. Its image has this very seal.
     let is_ours = |header: &Header| header.fields.seal.as_ref() == Some(&seal);
     match if_found(directory::find(pool, &name).await)? {
         Some((id, header)) if is_ours(&header) => return Ok(id),
         Some((id, _)) => directory::must_be_free(pool, &name, Some(&id)).await?,
         None => {}
     }
+
+    // It may also have died between creating the header and entering the name.
     let found = if_found(Header::read(pool, &id).await)?;
     let is_named = |header: &Header| header.fields.name == name;
     if !found.as_ref().is_some_and(|header| is_ours(header) && is_named(header)) {
         if found.is_some() || crate::image::migrate::exists(pool, &id).await? {
             id = format!("{:016x}", pool.cluster().random());
         }
-        let (name, seal) = (name.clone(), Some(seal));
-        let fields = Fields { name, order, created_ms, seal, ..Fields::default() };
+        let seal = Some(seal);
+        let fields = Fields { name: name.clone(), order, created_ms, seal, ..Fields::default() };
         Header::new(fields).create(pool, &id).await?;
     }
     directory::insert(pool, &name, &id).await.map(|()| id)
@@ -40,9 +44,12 @@ pub async fn write_ranges(
     ranges: &[Range<u64>],
     parts: Vec<Bytes>,
 ) -> Result<()> {
-    let (start, mut request) = (object.saturating_mul(image.object_bytes()), ObjectRequest::new());
+    let start = object.saturating_mul(image.object_bytes());
+    let mut request = ObjectRequest::new();
     for (range, mut part) in ranges.iter().zip(parts) {
         image.check_range(start, range.end)?;
+
+        // The range is data up to the end of the part, and a hole from there on.
         part.truncate(if is_zero(&part) { 0 } else { (range.end - range.start) as usize });
         let hole = range.start + part.len() as u64;
         image.discard(start + hole, range.end - hole).await?;
