@@ -227,6 +227,7 @@ impl<S: ObjectStore> Machine for Osd<S> {
             pg.check();
         }
         self.core.stages.check();
+        self.core.shared.qos.check();
     }
 }
 

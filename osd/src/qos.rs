@@ -1,11 +1,20 @@
 //! Quality of service: decides when a request that could run may start.
 //!
+//! A request that has nothing else to wait for gets a [`Ticket`]. It first pays each limit that
+//! covers it (`limits`), and then takes turns with other tenants' requests (`shares`). It skips a
+//! step in which it need not wait, and never goes back.
+//!
 //! ```text
-//! ready --> credit of each limit that covers it --> a place among those running --> start
+//!            lacks credit              all is paid,             there is room, and
+//!  admit ----------------> Limited ------------------> Queued -------------------> Started
+//!                           |   ^      but no room              it is its turn        |
+//!                           +---+                                                     v
+//!                  paid, but lacks credit of the next limit         finish, also from any step
 //! ```
 //!
 //! A request that waits stays first in its object's queue, so QoS never reorders an object's
-//! requests. `docs/internals/qos.md` describes the protocol between the OSDs.
+//! requests. [`Qos::check`] has the invariants, and `docs/internals/qos.md` the reasons for the
+//! design.
 
 mod classify;
 mod depth;
@@ -21,7 +30,7 @@ use fair_queue::Position;
 use limits::{Charge, Limits};
 use nacre_types::wording::Phrase;
 use nacre_types::{Instant, Needs, PgId};
-use shares::{Shares, Slot};
+use shares::{Arrival, Shares, Slot};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -35,8 +44,17 @@ pub(crate) type Key = (PgId, u64);
 enum Step {
     /// It waits for the last of its charges.
     Limited(Position),
+    /// It has paid, and waits for its tenant's turn.
     Queued(Position),
+    /// It has a slot unless it has no tenant.
     Started(Option<Slot>),
+}
+
+impl Step {
+    /// Whether the diagram has this arrow. Going back would charge or count a request twice.
+    fn may_become(self, next: Step) -> bool {
+        matches!((self, next), (Step::Limited(_), _) | (Step::Queued(_), Step::Started(Some(_))))
+    }
 }
 
 #[derive(Debug)]
@@ -45,6 +63,8 @@ struct Ticket {
     tenant: Option<u64>,
     bytes: u64,
     received: Instant,
+    /// They are paid from the end, so the narrowest limit comes first. A request that waits for its
+    /// image's limit then takes no credit from the rest of the pool.
     unpaid: Vec<Charge>,
     step: Step,
 }
@@ -59,21 +79,22 @@ pub(crate) struct Qos {
 impl Qos {
     /// What the request waits for, if it cannot start now. [`Qos::next_ready`] returns it later.
     pub fn admit(&mut self, now: Instant, key: Key, request: &Request<'_>) -> Option<Needs> {
+        // A PG asks again whenever it looks at the object's queue. Only the first call charges.
         let ticket = self.tickets.entry(key).or_insert_with(|| {
             let mut ticket = Ticket {
                 tenant: request.tenant(),
                 bytes: request.nominal_bytes(),
                 received: request.received,
-                unpaid: if self.limits.is_empty() {
-                    Vec::new()
-                } else {
-                    self.limits.charges(request)
-                },
+                unpaid: self.limits.charges(request),
                 step: Step::Started(None),
             };
-            ticket.advance(now, key, &mut self.limits, &mut self.shares);
+            ticket.step = match ticket.pay(key, &mut self.limits) {
+                Err(position) => Step::Limited(position),
+                Ok(()) => ticket.take_turn(now, key, false, &mut self.shares),
+            };
             ticket
         });
+
         match ticket.step {
             Step::Limited(_) => {
                 let name = ticket.unpaid.last().map_or("", |charge| self.limits.name(charge));
@@ -94,13 +115,22 @@ impl Qos {
     pub fn next_ready(&mut self, now: Instant) -> Option<Key> {
         if let Some(key) = self.limits.next_paid(now) {
             let ticket = self.tickets.get_mut(&key).expect("a ticket leaves its queue as it ends");
-            ticket.unpaid.pop();
-            ticket.advance(now, key, &mut self.limits, &mut self.shares);
+            ticket.unpaid.pop().expect("a limited request waits for its last charge");
+
+            let next = match ticket.pay(key, &mut self.limits) {
+                Err(position) => Step::Limited(position),
+                Ok(()) => {
+                    let was_limited = now >= ticket.received + BOOKING_TIME;
+                    ticket.take_turn(now, key, was_limited, &mut self.shares)
+                }
+            };
+            ticket.enter(next);
             return Some(key);
         }
+
         let key = self.shares.next(now)?;
         let ticket = self.tickets.get_mut(&key).expect("a ticket leaves its queue as it ends");
-        ticket.step = Step::Started(Some(self.shares.occupy(now, ticket.bytes)));
+        ticket.enter(Step::Started(Some(self.shares.occupy(now, ticket.bytes))));
         Some(key)
     }
 
@@ -109,6 +139,7 @@ impl Qos {
         let Some(Ticket { tenant, unpaid, step, received, .. }) = self.tickets.remove(&key) else {
             return;
         };
+
         match (step, tenant, unpaid.last()) {
             (Step::Limited(position), _, Some(charge)) => self.limits.cancel(charge, position),
             (Step::Queued(position), Some(tenant), _) => self.shares.cancel(tenant, position),
@@ -133,24 +164,57 @@ impl Qos {
         }
         self.limits.next_deadline().min(self.shares.next_deadline())
     }
+
+    /// Panics unless the tickets and the queues describe the same requests. A ticket outside its
+    /// queue would wait for ever, and a place without a ticket would never be released.
+    pub fn check(&self) {
+        let (mut limited, mut queued, mut started) = (0, 0, 0);
+        for (&key, ticket) in &self.tickets {
+            match ticket.step {
+                Step::Limited(position) => {
+                    let waits = |charge| self.limits.waiting_at(charge, position) == Some(key);
+                    assert!(ticket.unpaid.last().is_some_and(waits), "{key:?} waits for a limit");
+                    limited += 1;
+                }
+                Step::Queued(position) => {
+                    assert!(ticket.unpaid.is_empty(), "{key:?} pays before it takes its turn");
+                    assert_eq!(self.shares.waiting_at(position), Some(key), "it waits its turn");
+                    queued += 1;
+                }
+                Step::Started(slot) => {
+                    assert!(ticket.unpaid.is_empty(), "{key:?} pays before it starts");
+                    assert_eq!(slot.is_some(), ticket.tenant.is_some(), "tenants take slots");
+                    started += usize::from(slot.is_some());
+                }
+            }
+        }
+
+        self.limits.check(limited);
+        self.shares.check(queued, started);
+    }
 }
 
 impl Ticket {
-    fn advance(&mut self, now: Instant, key: Key, limits: &mut Limits, shares: &mut Shares) {
+    fn enter(&mut self, next: Step) {
+        assert!(self.step.may_become(next), "a request cannot go from {:?} to {next:?}", self.step);
+        self.step = next;
+    }
+
+    /// Pays all charges, or queues for the first that lacks credit.
+    fn pay(&mut self, key: Key, limits: &mut Limits) -> Result<(), Position> {
         while let Some(charge) = self.unpaid.last() {
-            if let Err(position) = limits.pay(charge, self.tenant.unwrap_or(0), key) {
-                self.step = Step::Limited(position);
-                return;
-            }
+            limits.pay(charge, self.tenant.unwrap_or(0), key)?;
             self.unpaid.pop();
         }
-        let was_limited =
-            matches!(self.step, Step::Limited(_)) && now >= self.received + BOOKING_TIME;
-        let enter = |tenant| shares.enter(now, tenant, (self.bytes, was_limited), key);
-        self.step = match self.tenant.map(enter) {
-            Some(Err(position)) => Step::Queued(position),
-            Some(Ok(slot)) => Step::Started(Some(slot)),
-            None => Step::Started(None),
-        };
+        Ok(())
+    }
+
+    /// The step that follows the last payment.
+    fn take_turn(&self, now: Instant, key: Key, was_limited: bool, shares: &mut Shares) -> Step {
+        let Some(tenant) = self.tenant else { return Step::Started(None) };
+        match shares.enter(now, tenant, Arrival { bytes: self.bytes, was_limited }, key) {
+            Ok(slot) => Step::Started(Some(slot)),
+            Err(position) => Step::Queued(position),
+        }
     }
 }

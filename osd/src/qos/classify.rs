@@ -51,7 +51,7 @@ impl Request<'_> {
             )
         };
         matches!(self.entity, EntityName::Mds(_))
-            || self.message.list.is_none() && self.kinds().all(is_lease)
+            || (self.message.list.is_none() && self.kinds().all(is_lease))
     }
 
     /// The image, subvolume or bucket, or else nothing. Buckets share their blobs, so the gateway
@@ -60,6 +60,7 @@ impl Request<'_> {
         if let Some(series) = self.object.series() {
             return series;
         }
+
         let label = match self.kinds().next_back() {
             Some(ObjectOpKind::CompareXattr(compared)) => str::from_utf8(&compared.key).ok(),
             _ => None,
@@ -80,6 +81,8 @@ impl Request<'_> {
         let heads =
             sources.filter(|it| SnapId(it.snap).is_head()).map(|it| (&*it.namespace, &*it.series));
         let all = heads.chain([(listed.unwrap_or(&self.object.namespace), self.group())]);
+
+        // Each group is also in its namespace, and in the pool, whose scope has two empty names.
         let mut scopes = Vec::from_iter(all.flat_map(|own| [("", ""), (own.0, ""), own]));
         scopes.sort_unstable();
         scopes.dedup();
@@ -89,10 +92,11 @@ impl Request<'_> {
     /// With whom it takes turns. Bookkeeping, such as an image's header or the list of buckets, has
     /// no tenant: it would pass for a quiet neighbour of the data that it belongs to.
     pub(super) fn tenant(&self) -> Option<u64> {
-        let (group, namespace) = (self.group(), &self.object.namespace);
+        let group = self.group();
         let has_data = self.payload_bytes > 0 || self.nominal_bytes() > 0;
-        let scope = scope_id(self.object.pool.0, namespace, group);
+        let scope = scope_id(self.object.pool.0, &self.object.namespace, group);
         match group {
+            // Plain objects belong to no image or bucket, so each entity is a tenant.
             "" => has_data.then(|| scope ^ self.entity.tag()),
             _ => (has_data || !self.object.name.starts_with("header.")).then_some(scope),
         }
@@ -106,6 +110,7 @@ impl Request<'_> {
         self.kinds().map(length).fold(0, u64::saturating_add).min(DATA_BYTES_MAX as u64)
     }
 
+    /// What it writes and asks to read. Unlike [`Request::bytes`], it needs no look at the store.
     pub fn nominal_bytes(&self) -> u64 {
         self.payload_bytes + self.read_bytes(u64::MAX)
     }
@@ -117,6 +122,8 @@ impl Request<'_> {
             && self.message.rollbacks.is_empty();
         let info = (is_plain && self.payload_bytes == 0).then(|| self.store.stat(self.object));
         let size = info.and_then(Result::ok).map_or(u64::MAX, |info| info.map_or(0, |it| it.size));
+
+        // Omap values and xattrs travel in the message, not in the payload.
         let inline: usize = self.message.ops.iter().map(|op| op.encoded_len()).sum();
         self.payload_bytes + self.read_bytes(size) + counted(inline as u64)
     }

@@ -1,5 +1,8 @@
 //! Finds how many requests an OSD can work on before they delay each other, as TCP Vegas does for a
 //! path. A fixed small number would waste a fast disk behind a slow network.
+//!
+//! Each cycle begins with a measurement of the requests' mean duration at the least depth. The
+//! depth then rises while requests take less than an eighth longer than that, and falls otherwise.
 
 use nacre_types::Instant;
 use std::time::Duration;
@@ -14,8 +17,11 @@ const CYCLE: u32 = 32;
 pub(super) struct Depth {
     /// Beyond the least depth.
     extra: u64,
+    /// Those that this cycle has completed.
     measurements: u32,
+    /// The mean duration at the least depth.
     base: Duration,
+    /// The present measurement: its start, its requests, and the sum of their durations.
     since: Instant,
     requests: u32,
     total: Duration,
@@ -26,16 +32,18 @@ impl Depth {
         if self.measurements == 0 { 0 } else { self.extra }
     }
 
-    /// A request that was started under this depth has ended.
+    /// A request has ended. It counts only if it was started under the present depth.
     pub fn record(&mut self, now: Instant, started: Instant, most: u64) {
         if started < self.since {
             return;
         }
+
         self.requests += 1;
         self.total += now.since(started);
         if self.requests < REQUESTS_MIN || now < self.since + TIME_MIN {
             return;
         }
+
         let mean = std::mem::take(&mut self.total) / std::mem::take(&mut self.requests);
         match self.measurements {
             0 => self.base = mean,
@@ -44,7 +52,8 @@ impl Depth {
             }
             _ => self.extra = self.extra * 3 / 4,
         }
-        (self.since, self.measurements) = (now, (self.measurements + 1) % CYCLE);
+        self.since = now;
+        self.measurements = (self.measurements + 1) % CYCLE;
     }
 }
 

@@ -2,6 +2,18 @@
 //!
 //! The queue then forms here, where tenants take turns, and not in the journal or the network. A
 //! tenant that has the OSD to itself is never held back.
+//!
+//! A running request takes one to three *places*, by its size, and the *depth* is the number of
+//! places. A *quiet* tenant has few requests. They pass the queue and take no place. One that stays
+//! quiet is also *shielded*: the depth falls for the others, so that its requests meet a short
+//! queue at the disk. The first row that applies sets the depth:
+//!
+//! | While | The depth is |
+//! |---|---|
+//! | one tenant is present, or sharing is off | unbounded |
+//! | a tenant is shielded, and `pacing` is on | 1, and 0 during a gap |
+//! | a tenant is shielded | `osd_quiet_depth`, plus what `depth` finds to do no harm |
+//! | several tenants are present | `osd_shared_depth` |
 
 use super::Key;
 use super::depth::Depth;
@@ -31,8 +43,46 @@ const PLACES_MAX: u64 = 3;
 /// The number of a running request.
 pub(super) type Slot = u64;
 
+/// A request that has paid its limits.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Arrival {
+    pub bytes: u64,
+    pub was_limited: bool,
+}
+
+/// The values of [`Tunables::SHARING`].
+#[derive(Clone, Copy, Debug)]
+struct Settings {
+    shared_depth: u64,
+    quiet_depth: u64,
+    /// How many times a busy tenant's request the gap after it may last.
+    quiet_gap: u64,
+}
+
+impl Settings {
+    fn with(value: impl Fn(&str) -> Option<u64>) -> Settings {
+        let [shared_depth, quiet_depth, quiet_gap] =
+            Tunables::SHARING.map(|(name, default)| value(name).unwrap_or(default));
+        Settings { shared_depth, quiet_depth, quiet_gap }
+    }
+}
+
+impl Default for Settings {
+    fn default() -> Settings {
+        Settings::with(|_| None)
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Running {
+    since: Instant,
+    /// 0 for a request that has passed the queue as a quiet tenant's.
+    places: u64,
+}
+
 #[derive(Debug, Default)]
 struct Tenant {
+    /// Those that are queued or have started.
     requests: u32,
     seen: Instant,
     /// Until when it is not shielded, because it was busy.
@@ -41,112 +91,100 @@ struct Tenant {
     credit_end: Instant,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Shares {
-    /// The values of [`Tunables::SHARING`].
-    settings: [u64; 3],
+    settings: Settings,
     tenants: BTreeMap<u64, Tenant>,
+    /// When the absent tenants were last forgotten.
     swept: Instant,
-    /// The tenant of the last request, and when that came.
-    last: (u64, Instant),
+    last_tenant: u64,
+    last_arrival: Instant,
+    /// Until when several tenants count as present.
     shared_until: Instant,
-    /// A tenant that is steadily quiet, and until when it is shielded.
-    quiet: (u64, Instant),
+    /// The last tenant that was shielded, and until when any is.
+    shielded: u64,
+    shielded_until: Instant,
     depth: Depth,
     pacing: Pacing,
     queue: FairQueue,
-    /// When each has started, and its places. Those of quiet tenants take none.
-    running: SequenceMap<(Instant, u64)>,
+    /// The requests that have started, oldest first, but for stuck ones.
+    running: SequenceMap<Running>,
+    /// The sum over `running`.
     places: u64,
-    started: u64,
-}
-
-impl Default for Shares {
-    fn default() -> Shares {
-        let (tenants, swept, last, shared_until, quiet, queue, running) = Default::default();
-        let settings = Tunables::SHARING.map(|(_, default)| default);
-        Shares {
-            settings,
-            tenants,
-            swept,
-            last,
-            shared_until,
-            quiet,
-            queue,
-            running,
-            places: 0,
-            pacing: Pacing::default(),
-            depth: Depth::default(),
-            started: 0,
-        }
-    }
+    last_slot: Slot,
 }
 
 impl Shares {
     pub fn configure(&mut self, config: &ConfigMap, osd: &EntityName) {
-        let value = |name| config.get(osd, name)?.parse().ok();
-        self.settings = Tunables::SHARING.map(|(name, default)| value(name).unwrap_or(default));
+        self.settings = Settings::with(|name| config.get(osd, name)?.parse().ok());
     }
 
     /// Whether requests are treated in the order of their arrival.
     pub fn is_off(&self) -> bool {
-        self.settings[0] == 0 || mutant!(SharesIgnored)
+        self.settings.shared_depth == 0 || mutant!(SharesIgnored)
     }
 
     pub fn note_cpu_shortage(&mut self, now: Instant) {
         self.pacing.note_shortage(now);
     }
 
+    fn is_shielding(&self, now: Instant) -> bool {
+        now < self.shielded_until
+    }
+
     fn is_paced(&self, now: Instant) -> bool {
-        self.settings[2] > 0 && now < self.quiet.1 && self.pacing.is_on(now)
+        self.settings.quiet_gap > 0 && self.is_shielding(now) && self.pacing.is_on(now)
     }
 
     fn shield(&mut self, now: Instant, id: u64) {
-        self.quiet = (id, (self.quiet.1.max(now) + SHIELDED_FOR).min(now + PRESENT_FOR));
+        self.shielded = id;
+        self.shielded_until = (self.shielded_until.max(now) + SHIELDED_FOR).min(now + PRESENT_FOR);
     }
 
+    /// Whether a place is free, by the table at the top.
     fn has_room(&self, now: Instant) -> bool {
-        let [shared, quiet, _] = self.settings;
+        if now >= self.shared_until || self.is_off() {
+            return true;
+        }
+
+        let Settings { shared_depth, quiet_depth, .. } = self.settings;
         let depth = if self.is_paced(now) {
-            self.pacing.depth(now).min(shared)
-        } else if now < self.quiet.1 {
-            (quiet.max(1) + self.depth.extra()).min(shared)
+            self.pacing.depth(now)
+        } else if self.is_shielding(now) {
+            quiet_depth.max(1) + self.depth.extra()
         } else {
-            shared
+            shared_depth
         };
-        self.places < depth || now >= self.shared_until || self.is_off()
+        self.places < depth.min(shared_depth)
     }
 
-    /// A tenant whose requests are large, or were held back by a limit, gains nothing from a shield.
+    /// Starts a request of the tenant `id`, or queues it.
     pub(super) fn enter(
         &mut self,
         now: Instant,
         id: u64,
-        (bytes, was_limited): (u64, bool),
+        Arrival { bytes, was_limited }: Arrival,
         key: Key,
     ) -> Result<Slot, Position> {
-        if now >= self.swept + PRESENT_FOR {
-            self.swept = now;
-            self.tenants.retain(|_, one| one.requests > 0 || now < one.seen + PRESENT_FOR);
-        }
-        let (previous, at) = std::mem::replace(&mut self.last, (id, now));
-        if previous != id && (now < at + PRESENT_FOR || !self.queue.is_empty()) {
-            self.shared_until = now + PRESENT_FOR;
-        }
+        self.note_presence(now, id);
         let tenant = self.tenants.entry(id).or_default();
         tenant.requests += 1;
+        tenant.seen = now;
+
+        // A tenant whose requests are large, or were held back by a limit, gains nothing from a
+        // shield. One that turns busy must not keep the shield that it has earned before.
         let is_quiet = tenant.requests <= QUIET_REQUESTS_MAX;
         if !is_quiet || was_limited || bytes >= PLACE_BYTES {
             tenant.busy_until = now + PRESENT_FOR;
         }
-        tenant.seen = now;
         if now >= tenant.busy_until {
             self.shield(now, id);
-        } else if self.quiet.0 == id {
-            self.quiet.1 = now;
+        } else if self.shielded == id {
+            self.shielded_until = now;
         }
-        // A client can pose as any number of quiet tenants.
-        if is_quiet && (self.running.len() as u64) < 2 * self.settings[0] {
+
+        // A client can pose as any number of quiet tenants, so passing the queue has a bound too.
+        if is_quiet && (self.running.len() as u64) < 2 * self.settings.shared_depth {
             return Ok(self.start(now, 0));
         }
         match self.queue.is_empty() && self.has_room(now) {
@@ -155,15 +193,31 @@ impl Shares {
         }
     }
 
+    /// The OSD is shared if this request follows another tenant's, which is recent or may still
+    /// wait.
+    fn note_presence(&mut self, now: Instant, id: u64) {
+        if now >= self.swept + PRESENT_FOR {
+            self.swept = now;
+            self.tenants.retain(|_, one| one.requests > 0 || now < one.seen + PRESENT_FOR);
+        }
+
+        let is_last_present = now < self.last_arrival + PRESENT_FOR || !self.queue.is_empty();
+        if self.last_tenant != id && is_last_present {
+            self.shared_until = now + PRESENT_FOR;
+        }
+        self.last_tenant = id;
+        self.last_arrival = now;
+    }
+
     pub(super) fn occupy(&mut self, now: Instant, bytes: u64) -> Slot {
         self.start(now, (1 + bytes / PLACE_BYTES).min(PLACES_MAX))
     }
 
     fn start(&mut self, now: Instant, places: u64) -> Slot {
         self.places += places;
-        self.started += 1;
-        self.running.insert(self.started, (now, places));
-        self.started
+        self.last_slot += 1;
+        self.running.insert(self.last_slot, Running { since: now, places });
+        self.last_slot
     }
 
     #[inline]
@@ -176,37 +230,45 @@ impl Shares {
         if self.queue.is_empty() {
             return None;
         }
-        while let Some((&slot, &(since, places))) = self.running.first_key_value()
+
+        while let Some((&slot, &Running { since, places })) = self.running.first_key_value()
             && now >= since + STUCK_AFTER
         {
             self.running.remove(&slot);
             self.places -= places;
         }
-        self.has_room(now).then(|| self.queue.pop())?
+        if self.has_room(now) { self.queue.pop() } else { None }
     }
 
     /// `now` is [`Instant::MAX`] for a request that was cut short.
     pub(super) fn release(&mut self, now: Instant, id: u64, slot: Slot, received: Instant) {
+        // A stuck request has lost its entry, and its places with it.
         let ran = self.running.remove(&slot);
-        self.places -= ran.map_or(0, |(_, places)| places);
+        let places = ran.map_or(0, |ran| ran.places);
+        self.places -= places;
+
         let Some(tenant) = self.tenants.get_mut(&id) else { return };
         tenant.requests -= 1;
         if now == Instant::MAX {
             return;
         }
-        let took = ran.map_or(STUCK_AFTER, |(started, _)| now.since(started));
-        if now >= tenant.busy_until
-            && ran.is_none_or(|(_, places)| places == 0)
-            && tenant.requests < QUIET_REQUESTS_MAX
-        {
+
+        // The request of a tenant that is still quiet extends the shield, and earns it gaps.
+        let took = ran.map_or(STUCK_AFTER, |ran| now.since(ran.since));
+        if places == 0 && now >= tenant.busy_until && tenant.requests < QUIET_REQUESTS_MAX {
             self.pacing.earn(now, took, &mut tenant.credit_end);
             return self.shield(now, id);
         }
-        let (Some((started, 1..)), [shared, quiet, gap]) = (ran, self.settings) else { return };
+
+        // One that took places is followed by a gap, or else measures the depth. It says nothing
+        // about the lower depth while the requests of the higher one are still running.
+        let Some(ran) = ran.filter(|ran| ran.places > 0) else { return };
+        let Settings { shared_depth, quiet_depth, quiet_gap } = self.settings;
+        let is_at_quiet_depth = self.places < quiet_depth + self.depth.extra() + PLACES_MAX;
         if self.is_paced(now) {
-            self.pacing.leave_gap(now, took * gap as u32, received);
-        } else if now < self.quiet.1 && self.places < quiet + self.depth.extra() + PLACES_MAX {
-            self.depth.record(now, started, shared);
+            self.pacing.leave_gap(now, took * quiet_gap as u32, received);
+        } else if self.is_shielding(now) && is_at_quiet_depth {
+            self.depth.record(now, ran.since, shared_depth);
         }
     }
 
@@ -215,14 +277,34 @@ impl Shares {
         self.tenants.entry(tenant).and_modify(|tenant| tenant.requests -= 1);
     }
 
+    /// When a queued request may get room although no other has ended.
     pub(super) fn next_deadline(&self) -> Instant {
         if self.queue.is_empty() {
             return Instant::MAX;
         }
+
+        // With all places free, only a gap holds it back. Otherwise the oldest may get stuck.
         if self.places == 0 {
             return self.pacing.resumes;
         }
-        self.running.first_key_value().map_or(self.last.1, |(_, (since, _))| *since + STUCK_AFTER)
+        let oldest = self.running.first_key_value();
+        oldest.map_or(self.last_arrival, |(_, oldest)| oldest.since + STUCK_AFTER)
+    }
+
+    pub(super) fn waiting_at(&self, position: Position) -> Option<Key> {
+        self.queue.key_at(position)
+    }
+
+    /// Panics unless the counts here are those of so many queued and started requests.
+    pub(super) fn check(&self, queued: usize, started: usize) {
+        assert_eq!(self.queue.check(), queued, "each queued request has a ticket");
+        assert!(self.running.len() <= started, "each running request has a ticket");
+
+        let places: u64 = self.running.values().map(|running| running.places).sum();
+        assert_eq!(self.places, places, "the places in use are those of the running requests");
+
+        let requests: usize = self.tenants.values().map(|tenant| tenant.requests as usize).sum();
+        assert_eq!(requests, queued + started, "each request counts for its tenant, once");
     }
 }
 

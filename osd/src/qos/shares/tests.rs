@@ -5,7 +5,7 @@ use nacre_types::{PgId, PoolId};
 
 const BUSY: u64 = 1;
 const QUIET: u64 = 2;
-const SMALL: (u64, bool) = (4096, false);
+const SMALL: Arrival = Arrival { bytes: 4096, was_limited: false };
 const MILLISECOND: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug)]
@@ -15,7 +15,7 @@ struct Case {
     busy_ms: u32,
     /// The quiet tenant's requests run for a millisecond.
     every_ms: u32,
-    quiet: (u64, bool),
+    quiet: Arrival,
     is_short: bool,
     gap: u64,
 }
@@ -26,7 +26,7 @@ const PACED: Case =
 /// The busy tenant's requests in the last of 20 seconds, and the longest time that any has taken.
 fn run(case: Case) -> (usize, Duration) {
     let mut shares = Shares::default();
-    shares.settings[2] = case.gap;
+    shares.settings.quiet_gap = case.gap;
     let (mut now, mut owed) = (Instant::ZERO, case.depth);
     let mut running: Vec<(u32, u64, Slot, Instant)> = Vec::new();
     let (mut done, mut longest) = (0, Duration::ZERO);
@@ -55,7 +55,7 @@ fn run(case: Case) -> (usize, Duration) {
             running.extend(shares.enter(now, BUSY, SMALL, key).map(|slot| (end, BUSY, slot, now)));
         }
         while let Some((_, received)) = shares.next(now) {
-            running.push((end, BUSY, shares.occupy(now, SMALL.0), Instant(received)));
+            running.push((end, BUSY, shares.occupy(now, SMALL.bytes), Instant(received)));
         }
         let deadline = shares.next_deadline();
         assert!(deadline > now && (shares.queue.is_empty() || deadline <= now + STUCK_AFTER));
@@ -70,8 +70,8 @@ fn gaps_need_a_shortage_of_cpu_and_a_tenant_that_keeps_sending_small_requests() 
         Case { is_short: false, ..PACED },
         Case { every_ms: 50, ..PACED },
         Case { gap: 0, ..PACED },
-        Case { quiet: (1 << 20, false), ..PACED },
-        Case { quiet: (4096, true), ..PACED },
+        Case { quiet: Arrival { bytes: 1 << 20, ..SMALL }, ..PACED },
+        Case { quiet: Arrival { was_limited: true, ..SMALL }, ..PACED },
     ] {
         assert!(run(case).0 >= 4000, "{case:?}");
     }
