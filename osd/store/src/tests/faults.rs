@@ -1,6 +1,9 @@
 //! Faults of device and index: found, named, and never turned into success.
 
 use super::host::{Host, PG, capacity, object, options, random_data, tiny};
+use crate::index::keys;
+use crate::index::references::{CHUNK_BLOCKS, References};
+use crate::index::shard::Shard;
 use crate::testing::{Flaky, SimDisk, SimKv};
 use crate::{
     DiskError, DiskSync, FormatError, FsckError, Kv, KvOp, ObjectStore, OpenError, Store,
@@ -178,6 +181,47 @@ fn wrong_bytes_never_get_a_right_checksum() {
         assert!(matches!(read, Err(StoreError::Checksum { .. })), "{offset}");
     }
     assert!(host.read(&object(0), 4096, 4096).is_ok());
+}
+
+/// S4. Other tests rely on fsck to find nothing, which means something only if it can.
+#[test]
+fn fsck_finds_extents_that_overlap_or_leak() {
+    type ExtentMap = (Vec<u8>, Box<Shard>);
+
+    // The errors after one change to the index of two objects with one block each.
+    let errors_after = |damage: &dyn Fn(&[ExtentMap]) -> KvOp| {
+        let mut host = Host::new(3, capacity(), tiny());
+        (0..2).for_each(|name| write(&mut host, 2 * name, 0, BLOCK_U64));
+        host.settle();
+        host.store.take().unwrap().unmount(&mut host.disk).unwrap();
+        assert!(fsck(&mut host.disk, &mut host.kv, true).is_clean());
+
+        let mut maps = Vec::new();
+        let mut collect = |key: &[u8], value: &[u8]| {
+            maps.push((key.to_vec(), Shard::decode(value.to_vec().into()).unwrap()));
+            true
+        };
+        host.kv.scan(keys::SHARDS.0, keys::SHARDS.1, &mut collect).unwrap();
+        host.kv.write(vec![damage(&maps)]).unwrap();
+        fsck(&mut host.disk, &mut host.kv, true).errors
+    };
+
+    let overlap =
+        errors_after(&|maps| KvOp::Put { key: maps[1].0.clone(), value: maps[0].1.encode() });
+    assert!(matches!(overlap[..], [FsckError::References { found: 2, expected: 1, .. }, ..]));
+
+    let ownerless =
+        errors_after(&|maps| KvOp::Put { key: keys::shard(999, 0), value: maps[0].1.encode() });
+    assert!(matches!(ownerless[..], [FsckError::Orphan { number: 999, .. }]), "{ownerless:?}");
+
+    // A block with a reference too many would never be freed.
+    let overcounted = errors_after(&|maps| {
+        let block = maps[0].1.blocks[0];
+        let mut counts = References::new();
+        counts.extra[(block % CHUNK_BLOCKS) as usize] = 1;
+        KvOp::Put { key: keys::references(block / CHUNK_BLOCKS), value: counts.encode().unwrap() }
+    });
+    assert!(matches!(overcounted[..], [FsckError::References { found: 1, expected: 2, .. }]));
 }
 
 /// Six blocks of one object each in the journal alone; then a byte rots at `offset` of the third
