@@ -1,11 +1,12 @@
 //! Random requests with crashes between any two steps.
 
+use super::holding::{make, named};
 use super::tree::Tree;
 use super::world::World;
 use crate::place::Place;
 use crate::record::{DIRECTORY, TYPE_MASK};
 use bytes::Bytes;
-use nacre_wire::messages::{FsList, FsLook, FsOp, FsReply};
+use nacre_wire::messages::{FsGive, FsList, FsLook, FsOp, FsRemove, FsReply, FsWritten};
 use std::collections::BTreeMap;
 
 /// Everything that the server has, compared with the tree.
@@ -41,6 +42,39 @@ fn check_answer(tree: &mut Tree, op: &FsOp, reply: &FsReply) {
     let made = matches!(op, FsOp::Make(_)).then(|| reply.seen.get(1).map(|s| s.inode.ino));
     let expected = tree.execute(op, made.flatten());
     assert_eq!(reply.errno, expected, "{op:?}");
+}
+
+/// F5. The client does not repeat its request, so a crash decides whether that has happened.
+#[test]
+fn a_file_that_survives_a_crash_has_its_data() {
+    for is_truncation in [false, true] {
+        let mut survivors = 0;
+        for seed in 0..40 {
+            let mut world = World::new(seed, 1);
+            let ino = make(&mut world, 0, "a").seen[1].inode.ino;
+            let written = FsWritten { ino, size: 9, clean: true, ..FsWritten::default() };
+            world.ask(0, FsOp::Written(written));
+            let op = if is_truncation {
+                FsOp::Written(FsWritten { size: 0, emptied: true, ..written })
+            } else {
+                world.ask(0, FsOp::Give(FsGive { ino, hold: 0, written: None, grant: u64::MAX }));
+                FsOp::Remove(FsRemove { at: named("a"), directory: false, closed: 0 })
+            };
+
+            let seq = world.begin(0, op);
+            (0..seed % 4).for_each(|_| world.turn());
+            world.clients[0].forget(seq);
+            world.crash();
+            world.settle();
+
+            let reply = world.ask(0, FsOp::Look(FsLook { ino }));
+            let has_survived = reply.seen.first().is_some_and(|seen| seen.inode.size == 9);
+            let has_data = world.objects.removed.iter().all(|&(_, _, from, _)| from >= 9);
+            assert_eq!(has_data, has_survived, "seed {seed}, truncation: {is_truncation}");
+            survivors += u32::from(has_survived);
+        }
+        assert!((1..40).contains(&survivors), "the crashes fell on one side of the commit");
+    }
 }
 
 #[test]
