@@ -10,6 +10,7 @@ mod mem_store;
 mod mon;
 mod moves;
 mod peering;
+mod qos;
 mod removal;
 mod replica_reads;
 mod requests;

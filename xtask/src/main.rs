@@ -5,6 +5,7 @@ mod build_times;
 mod doc_blocks;
 mod fuzz;
 mod image;
+mod invariants;
 mod links;
 mod release;
 mod test_run;

@@ -118,6 +118,7 @@ pub fn check() -> anyhow::Result<Vec<String>> {
     rooms(&mut problems)?;
     layers::check_binary(&mut problems)?;
     problems.extend(crate::links::check(&root())?);
+    problems.extend(crate::invariants::check(&root())?);
     for file in tracked_sources()? {
         shape(&file, &mut problems)?;
         levels::check(&file, &mut problems)?;
