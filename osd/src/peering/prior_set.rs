@@ -49,6 +49,9 @@ impl Witness {
 impl PriorSet {
     /// `heard`: those who have spoken in this interval, `me` among them. Others who are up may
     /// still.
+    ///
+    /// This does not know the pool, so it applies the rule for a `min_size` above 1, which is safe
+    /// for all pools. With `min_size` 1, an OSD may go on where this still waits.
     pub fn build(
         me: OsdId,
         map: &OsdMap,
@@ -57,7 +60,7 @@ impl PriorSet {
         history: &History,
         heard: &BTreeMap<OsdId, Witness>,
     ) -> PriorSet {
-        PriorSet::for_pool((me, 1), map, members, past, history, heard)
+        PriorSet::for_pool((me, usize::MAX), map, members, past, history, heard)
     }
 
     /// An OSD that has restarted may have lost its last writes, with nobody left to tell. Unless the
