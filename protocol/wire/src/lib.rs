@@ -8,6 +8,8 @@
 
 pub mod bulk;
 mod data_read;
+#[doc(hidden)]
+pub mod envelope;
 pub mod errno;
 mod error;
 pub mod frame;

@@ -3,8 +3,10 @@
 //! The table at the end is the protocol's index: kind number, name, lane, and who may send it to
 //! whom, which every receiver asks before it does anything else ([`Message::may_come`]). Numbers
 //! are never reused. A kind this version does not know decodes to [`PacketError::UnknownKind`],
-//! which the receiver answers with a refusal.
+//! which the receiver answers with a refusal. The table is closed: later messages and fields are in
+//! that of `nacre-extension`.
 
+use crate::envelope;
 use crate::frame::{self, Frame, FrameError, Header};
 use crate::messages::*;
 use crate::op::{KEYS_MAX, ObjectOp, ObjectOpKind, OsdOp, OsdOpReply, WatchEvent};
@@ -323,16 +325,25 @@ macro_rules! messages {
 
             /// The number that stands for this kind of message in a frame's header.
             pub fn kind(&self) -> u16 {
+                if let Some((kind, _)) = envelope::open(self) {
+                    return kind;
+                }
                 match self { $(Message::$name(_) => $kind),* }
             }
 
             /// The name of the message's type, such as `OsdOp`, for people.
             pub fn name(&self) -> &'static str {
+                if envelope::open(self).is_some() {
+                    return "Extension";
+                }
                 match self { $(Message::$name(_) => stringify!($name)),* }
             }
 
             /// The lane that all messages of this kind travel on.
             pub fn lane(&self) -> Lane {
+                if let Some(lane) = envelope::open(self).and_then(|it| envelope::lane_of(it.0)) {
+                    return lane;
+                }
                 match self { $(Message::$name(_) => Lane::$lane),* }
             }
 
@@ -352,15 +363,24 @@ macro_rules! messages {
 
             /// The message as a frame's body; its kind is not part of that.
             pub fn encode(&self) -> Vec<u8> {
+                if let Some((_, body)) = envelope::open(self) {
+                    return body.to_vec();
+                }
                 match self { $(Message::$name(m) => m.encode_to_vec()),* }
             }
 
             /// How many bytes `encode` would give, without encoding.
             pub fn encoded_len(&self) -> usize {
+                if let Some((_, body)) = envelope::open(self) {
+                    return body.len();
+                }
                 match self { $(Message::$name(m) => m.encoded_len()),* }
             }
 
             fn encode_into(&self, out: &mut BytesMut) {
+                if let Some((_, body)) = envelope::open(self) {
+                    return out.extend_from_slice(body);
+                }
                 // `encode` would first compute the length, although a `BytesMut` grows.
                 match self { $(Message::$name(m) => m.encode_raw(out)),* }
             }
@@ -379,8 +399,16 @@ macro_rules! messages {
                         let Message::$name(message) = self else { unreachable!() };
                         message.merge(body)
                     })*
-                    kind => return Err(PacketError::UnknownKind { kind }),
+                    kind => {
+                        let extension = envelope::wrap(kind, Bytes::copy_from_slice(body));
+                        *self = extension.ok_or(PacketError::UnknownKind { kind })?;
+                        return Ok(());
+                    }
                 };
+                if envelope::open(self).is_some() {
+                    let reason = "it does not say whose message it forwards".into();
+                    return Err(PacketError::Malformed { kind: "MonForward", reason });
+                }
                 merged.map_err(|e| PacketError::Malformed { kind: self.name(), reason: e.to_string() })
             }
         }

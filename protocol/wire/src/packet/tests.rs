@@ -136,6 +136,27 @@ fn an_unknown_kind_is_refused_by_number() {
 }
 
 #[test]
+fn an_extension_is_a_frame_of_its_own_kind() {
+    for (kind, lane) in [1000, 2500, 3001, 4999].into_iter().zip(Lane::ALL) {
+        let message = envelope::wrap(kind, Bytes::from_static(b"body")).unwrap();
+        let packet = Packet { message, ..packet() };
+        let frame = packet.to_frame();
+        assert_eq!((frame.header.kind, &frame.body[..], packet.lane()), (kind, &b"body"[..], lane));
+
+        let mut head = BytesMut::new();
+        packet.write_head(&mut head).unwrap();
+        assert_eq!(head, frame.encode_head().unwrap());
+        assert_eq!(Packet::from_frame(frame), Ok(packet));
+    }
+    assert!([999, 5000].iter().all(|&kind| envelope::wrap(kind, Bytes::new()).is_none()));
+    assert!(Message::KINDS.iter().all(|&(kind, _)| envelope::lane_of(kind).is_none()));
+
+    // Nothing else decodes to the form that an extension has in memory.
+    let forged = MonForward { kind: 1000, ..MonForward::default() }.encode_to_vec();
+    assert!(matches!(Message::decode(33, &forged), Err(PacketError::Malformed { .. })));
+}
+
+#[test]
 fn pieces_are_cut_as_they_were_joined() {
     let pieces = [
         Data::checksummed(10, Bytes::from_static(b"abc")),
