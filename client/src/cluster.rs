@@ -116,7 +116,7 @@ impl Cluster {
     /// Before the first request: shows the monitors the history in an OSD's stored report.
     #[doc(hidden)]
     pub fn assume_report(&self, report: Vec<u8>) {
-        self.shared.objecter.borrow_mut().assume_report(&nacre_wire::Data::plain(report.into()));
+        self.shared.objecter.borrow_mut().assume_report(&report);
     }
 
     /// Lets [`now`](Cluster::now) read the driver's clock between steps. A process that was

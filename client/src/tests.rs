@@ -2,6 +2,7 @@
 //! [`fake`].
 
 mod beacons;
+mod extensions;
 pub(crate) mod fake;
 mod faults;
 mod objects;

@@ -49,10 +49,10 @@ pub use config::{BatchConfig, CheckpointConfig, CommandConfig, MonConfig};
 pub use error::OpenError;
 pub use event::{LogLevel, MonEffect, MonEvent, Write};
 pub use health::codes as health_codes;
-#[doc(hidden)]
-pub use health::keys::SEAL_REPORT;
 pub use leader::PlanningJob;
 pub use mon::schedules::RunnableJob;
 pub use mon::{Bootstrap, Mon};
+#[doc(hidden)]
+pub use nacre_extension::{Embedded, Seal, TcpOnly};
 pub use recovery::{RecoveryKey, StateCopy};
 pub use survivor::Survivor;

@@ -21,9 +21,9 @@ use crate::records::{self, Identity};
 use crate::recovery::StateCopy;
 use crate::service::{History, Service};
 use nacre_admin::osd::Rm;
-use nacre_history::{Anchor, Report, attached};
+use nacre_history::{Anchor, Report};
 use nacre_maps::{GENERATION_EPOCHS, Incremental, MapError, OsdMap};
-use nacre_types::{EntityName, Epoch, Feature, OsdId, mutant};
+use nacre_types::{EntityKind, EntityName, Epoch, Feature, OsdId, mutant};
 use nacre_wire::Data;
 use nacre_wire::messages::{LogLevel, Maps};
 use prost::Message as _;
@@ -213,7 +213,10 @@ impl Survivor {
     /// Takes what the payload of an OSD's `Maps` says of the lost changes. Returns false if they have
     /// removed this monitor.
     pub fn learn_from(&mut self, osd: OsdId, payload: &Data) -> bool {
-        self.learn_report(osd, self.service.verified(true, attached(payload).unwrap_or_default()))
+        let maps = nacre_wire::messages::Maps::default().into();
+        let extensions = nacre_extension::receive(&maps, payload, EntityKind::Osd, EntityKind::Mon);
+        let report = extensions.ok().and_then(|extensions| extensions.get::<Report>().cloned());
+        self.learn_report(osd, self.service.verified(true, report.unwrap_or_default()))
     }
 
     fn learn_report(&mut self, osd: OsdId, report: Report) -> bool {

@@ -6,6 +6,7 @@ mod codes;
 mod crush;
 mod doors;
 mod erasure;
+mod extensions;
 mod fences;
 mod file_health;
 mod garbage;

@@ -67,7 +67,7 @@ pub(crate) struct Core<S> {
     pub host: Option<HostState>,
     pub boot_metadata: BTreeMap<String, String>,
     pub links: links::Links,
-    pub reach: nacre_history::links::Reach,
+    pub reach: nacre_extension::Reach,
     /// As the daemon was started; the central configuration is laid over them.
     pub started_with: Tunables,
     pub config_epoch: Epoch,

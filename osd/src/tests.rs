@@ -4,6 +4,7 @@
 mod client;
 mod doors;
 mod erasure;
+mod extensions;
 mod faults;
 mod lost_copies;
 mod mem_store;

@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 /// Our crates that a client needs.
-const OURS: [&str; 11] = [
+const OURS: [&str; 13] = [
     "nacre-admin",
     "nacre-client",
     "nacre-crush",
+    "nacre-erasure",
+    "nacre-extension",
     "nacre-history",
     "nacre-index",
     "nacre-maps",

@@ -5,11 +5,12 @@ use super::call::{Ask, Owner, State};
 use super::pool_names::name_pool;
 use crate::ClientEffect;
 use crate::slot::Reply;
-use nacre_types::{EntityName, Instant, Outbox, mutant};
+use nacre_extension::{Error as ExtensionError, Extensions};
+use nacre_types::{EntityKind, EntityName, Instant, Outbox, mutant};
 use nacre_wire::messages::{LogLevel, Refused, Subscribe};
 use nacre_wire::op::{ObjectOpKind, OsdOpReply};
 use nacre_wire::stages::ClientTimes;
-use nacre_wire::{Data, ErrorCode, Message, OpError, Packet, Peer};
+use nacre_wire::{Address, Data, ErrorCode, Message, OpError, Packet, Peer};
 
 /// A read whose data does not match its checksums is asked for again, so often.
 const CHECKSUM_ATTEMPTS: u32 = 3;
@@ -22,6 +23,10 @@ impl Objecter {
         packet: Packet,
         out: &mut Outbox<ClientEffect>,
     ) {
+        let extensions = match self.extensions_of(&from, &packet) {
+            Ok(extensions) => extensions,
+            Err(error) => return self.refuse_extension(&from, &packet, &error, out),
+        };
         if let EntityName::Client(_) = from.entity {
             return self.client_said(from, packet, out);
         }
@@ -60,7 +65,7 @@ impl Objecter {
         let ours = packet.request.client.number == self.config.client_id.number;
         let seq = packet.request.seq & if mutant!(ResentAsNew) { (1 << 40) - 1 } else { u64::MAX };
         match packet.message {
-            Message::Maps(_) if osd.is_none() && !self.on_notice(now, &packet.data) => {}
+            Message::Maps(_) if osd.is_none() && !self.on_notice(now, extensions.get()) => {}
             Message::Maps(maps) => self.on_maps(now, maps, out),
             Message::WatchEvent(event) => self.on_watch_event(now, event),
             Message::Refused(refused) => self.on_refused(now, ours.then_some(seq), refused, out),
@@ -99,6 +104,40 @@ impl Objecter {
             }
             _ => {}
         }
+    }
+
+    /// A metadata server gets its packets through its client, so this checks them for both.
+    #[inline]
+    fn extensions_of(&self, from: &Peer, packet: &Packet) -> Result<Extensions, ExtensionError> {
+        // A monitor or an OSD that runs a client is an ordinary client in these sessions.
+        let role = match self.config.entity {
+            EntityName::Mds(_) => EntityKind::Mds,
+            _ => EntityKind::Client,
+        };
+        let mut extensions =
+            nacre_extension::receive(&packet.message, &packet.data, from.entity.kind(), role)?;
+        match extensions.take_message() {
+            None => Ok(extensions),
+            Some(message) => Err(ExtensionError::Unhandled { kind: message.kind() }),
+        }
+    }
+
+    #[cold]
+    fn refuse_extension(
+        &self,
+        from: &Peer,
+        packet: &Packet,
+        error: &ExtensionError,
+        out: &mut Outbox<ClientEffect>,
+    ) {
+        // Any client can reach a metadata server, and must not be able to fill its log.
+        if from.entity.kind() != EntityKind::Client {
+            let text = format!("refused a message of {}: {error}", from.entity);
+            out.push(ClientEffect::Log { level: LogLevel::Warning, text });
+        }
+        let refusal = Packet::new(self.following.epoch(), error.refusal(&packet.message));
+        let to = Address::Session(from.session);
+        out.push(ClientEffect::Send { to, packet: refusal.request(packet.request) });
     }
 
     #[allow(clippy::too_many_arguments)]

@@ -5,6 +5,7 @@ use crate::commands::Context;
 use crate::options::mon_number;
 use crate::service::Service;
 use nacre_admin::text::{human_bytes, printable, utc};
+use nacre_extension::{Embedded as _, TcpOnly};
 use nacre_types::EntityName;
 use nacre_wire::messages::HostState;
 use std::collections::BTreeMap;
@@ -95,12 +96,11 @@ pub(super) fn unreachable(state: &Service, context: &Context<'_>, found: &mut Fo
     for (name, info) in state.monmap.mons.iter().filter(|(name, _)| is_heard(name)) {
         let host = context.quorum.census.mons.get(&info.raft_id).and_then(|mon| mon.host.as_ref());
         let failed = host.into_iter().flat_map(|host| &host.unreachable);
-        for (daemon, address) in failed.clone() {
-            if let Some(daemon) = daemon.strip_prefix(HostState::TCP_ONLY).filter(|it| runs(it)) {
-                let address = printable(address, PATH_BYTES_MAX);
-                let text = format!("{daemon} at {address} is reached by mon.{name} over TCP only");
-                tcp_only.insert(daemon, text);
-            }
+        let TcpOnly(over_tcp) = host.and_then(TcpOnly::read).unwrap_or_default();
+        for (daemon, address) in over_tcp.into_iter().filter(|(daemon, _)| runs(daemon)) {
+            let address = printable(&address, PATH_BYTES_MAX);
+            let text = format!("{daemon} at {address} is reached by mon.{name} over TCP only");
+            tcp_only.insert(daemon, text);
         }
         for (daemon, address) in failed.filter(|(daemon, _)| runs(daemon)) {
             let address = printable(address, PATH_BYTES_MAX);

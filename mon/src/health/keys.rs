@@ -5,11 +5,8 @@ use crate::commands::{Context, disk_keys};
 use crate::service::Service;
 use crate::service::keys::CREDENTIALS;
 use nacre_admin::text::printable;
+use nacre_extension::{Embedded as _, Seal};
 
-/// A sealed monitor has this entry in `HostState::unreachable`, since that released type cannot
-/// grow. Its value says why the monitor cannot get its key, or is empty. Earlier releases skip it.
-#[doc(hidden)]
-pub const SEAL_REPORT: &str = "seal";
 const REASON_BYTES_MAX: usize = 400;
 
 pub(super) fn seals(state: &Service, context: &Context<'_>, found: &mut Found) {
@@ -17,13 +14,13 @@ pub(super) fn seals(state: &Service, context: &Context<'_>, found: &mut Found) {
     for (name, info) in &state.monmap.mons {
         let host = context.quorum.census.mons.get(&info.raft_id).and_then(|mon| mon.host.as_ref());
         let Some(host) = host.filter(|_| !context.quorum.silent.contains(name)) else { continue };
-        let Some(reason) = host.unreachable.get(SEAL_REPORT) else {
+        let Some(Seal { failure }) = Seal::read(host) else {
             plain.push(format!("mon.{name} is not sealed"));
             continue;
         };
         sealed += 1;
-        if !reason.is_empty() {
-            failing.push(format!("mon.{name}: {}", printable(reason, REASON_BYTES_MAX)));
+        if !failure.is_empty() {
+            failing.push(format!("mon.{name}: {}", printable(&failure, REASON_BYTES_MAX)));
         }
     }
     if sealed > 0 && !plain.is_empty() {

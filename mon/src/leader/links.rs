@@ -2,6 +2,13 @@
 //! connected, and the other hosts' OSDs down until their links hold.
 //!
 //! Marking an OSD down is always safe, so a wrong choice here costs only availability.
+//!
+//! ```text
+//! up --(complaints last for GATHER; `choice` leaves its host out)--> down, doubted
+//!  ^                                                                     | asks to boot, with
+//!  |                                                                     v its BadLinks
+//!  +--(no needed link is bad, and CHOICE_LASTS is over)------------- waiting
+//! ```
 
 mod choice;
 
@@ -11,7 +18,7 @@ use crate::erasure::with_shards;
 use crate::log_lines::NO_REPORT;
 use crate::placement::osds_of_rule;
 use crate::sites::{Sites, ip_of};
-use nacre_history::links::{LINKS, LinkState, Reach, decode_links};
+use nacre_extension::{BadLinks, Embedded as _, LinkState, Reach};
 use nacre_maps::{Flag, OsdMap};
 use nacre_types::wording::Phrase;
 use nacre_types::{Epoch, Feature, Instant, OsdId, mutant, reached};
@@ -89,6 +96,7 @@ impl Memory {
     /// too, it gets the time to find another monitor.
     pub fn may_run(&self, now: Instant, map: &OsdMap, osd: OsdId) -> bool {
         let is_reported = |by| self.reports.about(by).any(|(.., at)| now.since(at) < HEARD_WITHIN);
+
         // If its siblings stay reachable, the fault is its own, such as a closed port.
         let own = host(map, osd);
         let is_fine =
@@ -98,6 +106,7 @@ impl Memory {
         {
             return false;
         }
+
         let is_contested = self
             .reports
             .about(osd)
@@ -109,6 +118,7 @@ impl Memory {
             };
             sites.site_of(own) == Some(0) && self.reports.about(osd).all(is_afar)
         });
+
         let limit = if is_contested || is_preferred { HEARD_AT_LAST } else { HEARD_WITHIN };
         self.links.heard.get(&osd).is_some_and(|&at| now.since(at) < limit)
     }
@@ -153,17 +163,23 @@ pub(super) fn refusal(
     now: Instant,
     boot: &OsdBoot,
 ) -> Option<String> {
-    let (id, map) = (OsdId(boot.osd), &draft.state.osdmap);
+    let id = OsdId(boot.osd);
+    let map = &draft.state.osdmap;
     let own = draft.osd(id).filter(|info| !info.up && info.uuid == boot.uuid)?;
     let is_off = [Flag::NoUp, Flag::NoDown].iter().any(|&flag| draft.flags().contains(flag));
     if is_off || !map.has(Feature::PartialPartitions) || mutant!(CutHostReadmitted) {
         return None;
     }
+
+    // An OSD that peers have had marked down must show that its links work. Any other may boot
+    // untested, so that an ordinary restart is not delayed.
     let doubt = memory.links.doubted.get(&id);
     let is_doubted = doubt.is_some_and(|it| it.is_none_or(|instance| instance == boot.instance));
-    let Some(mut links) = boot.metadata.get(LINKS).map(|text| decode_links(text)) else {
+    let Some(BadLinks(mut links)) = BadLinks::read(boot) else {
         return is_doubted.then(|| describe(&own.host, "its peers", LinkState::Untested));
     };
+
+    // Only a link to a peer that runs, and can share a PG with it, keeps the OSD down.
     let need_link = need_link(map);
     links.retain(|&peer, _| map.osd(OsdId(peer)).is_some() && need_link(id, OsdId(peer)));
     let runs = |peer: OsdId| {
@@ -173,10 +189,12 @@ pub(super) fn refusal(
     let blocks = |state: LinkState| match state {
         LinkState::Cut => true,
         LinkState::Untested => is_doubted,
+        // Damping a flapping link is not worth data that is unavailable meanwhile.
         LinkState::Holding => !*is_needed,
     };
     let bad = links.iter().map(|(&peer, &state)| (state, OsdId(peer)));
     let worst = bad.filter(|&(state, peer)| runs(peer) && blocks(state)).max();
+
     let all = &mut memory.links;
     let why = worst.map(|(state, peer)| describe(&own.host, host(map, peer), state));
     let Some(why) = why.or_else(|| all.left_out.get(&own.host).cloned()) else {
@@ -184,6 +202,8 @@ pub(super) fn refusal(
         all.doubted.remove(&id);
         return None;
     };
+
+    // The doubt now covers every instance, so that a restart does not get around it.
     all.doubted.insert(id, None);
     all.waiting.insert(id, Waiting { at: now, instance: boot.instance, links });
     Some(why)
@@ -198,6 +218,8 @@ fn complaints(map: &OsdMap, memory: &Memory, now: Instant) -> Vec<(OsdId, OsdId)
         Some(info) => links.waiting.get(&osd).is_some_and(|it| it.instance == info.instance),
         None => false,
     };
+
+    // OSDs that are up complain through failure reports, and those that wait through their boots.
     let mut all = Vec::new();
     for (osd, _) in map.osds() {
         let fresh = memory.reports.about(osd).filter(|(.., at)| now.since(*at) < HEARD_AT_LAST);
@@ -207,6 +229,7 @@ fn complaints(map: &OsdMap, memory: &Memory, now: Instant) -> Vec<(OsdId, OsdId)
         let cut = waiting.links.iter().filter(|(_, state)| **state == LinkState::Cut);
         all.extend(cut.map(|(&peer, _)| (osd, OsdId(peer))));
     }
+
     let need_link = need_link(map);
     all.retain(|&(by, of)| (!map.is_up(by) || runs(by)) && runs(of) && need_link(by, of));
     all
@@ -216,9 +239,11 @@ fn complaints(map: &OsdMap, memory: &Memory, now: Instant) -> Vec<(OsdId, OsdId)
 /// a PG waits for it to record a new interval.
 fn drop_unheard(draft: &mut Draft<'_>, memory: &Memory, now: Instant) {
     let map = &draft.state.osdmap;
+    // If no OSD is heard, the fault is probably the leader's own.
     if !map.osds().any(|(id, _)| memory.links.is_heard(now, id)) {
         return;
     }
+
     for (id, info) in map.osds().filter(|(_, info)| info.up) {
         let silence = memory.unheard_for(now, id);
         if silence < HEARD_AT_LAST + HEARD_WITHIN / 2 {
@@ -243,63 +268,66 @@ fn drop_unheard(draft: &mut Draft<'_>, memory: &Memory, now: Instant) {
 
 /// Monitors probe only OSDs that are up, so the others keep their verdict.
 fn find_walled(draft: &Draft<'_>, frame: &Frame<'_>, links: &mut Links) {
-    let (map, quorum) = (&draft.state.osdmap, &frame.quorum);
+    let map = &draft.state.osdmap;
+    let quorum = &frame.quorum;
     let is_walled = |(id, osd): (OsdId, &nacre_maps::OsdInfo)| {
         let mons = draft.state.monmap.mons.iter().filter(|(name, _)| !quorum.silent.contains(name));
         let afar = mons.filter(|(_, mon)| ip_of(&mon.address) != ip_of(&osd.address));
         let views = afar.filter_map(|(_, mon)| quorum.census.mons.get(&mon.raft_id)?.host.as_ref());
         let fails = Vec::from_iter(views.map(|it| it.unreachable.contains_key(&id.to_string())));
+        // One monitor alone could be the one that is cut off.
         fails.len() >= 2 && !fails.contains(&false)
     };
+
     let hosts = links.cuts.keys().flat_map(|(by, of)| [by, of]).filter(|&name| {
-        let up = map.osds().filter(|(_, it)| it.up && it.host == *name);
-        up.map(is_walled).min().unwrap_or(links.walled.contains(name))
+        let mut up = map.osds().filter(|(_, it)| it.up && it.host == *name).peekable();
+        if up.peek().is_some() { up.all(is_walled) } else { links.walled.contains(name) }
     });
     links.walled = hosts.cloned().collect();
+
+    // If both ends of every cut are walled, that prefers no host to another.
     if links.cuts.keys().all(|(by, of)| links.walled.contains(by) && links.walled.contains(of)) {
         links.walled.clear();
     }
 }
 
 pub(super) fn review(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Frame<'_>) {
-    let (map, now, links) = (&draft.state.osdmap, frame.now, &mut memory.links);
+    let map = &draft.state.osdmap;
+    let now = frame.now;
     if !map.has(Feature::PartialPartitions) {
         return;
     }
+
+    // Step 1: forget what is outdated, and mark down the OSDs that have only lost their monitor.
+    let links = &mut memory.links;
     links.waiting.retain(|&osd, it| !map.is_up(osd) && now.since(it.at) < HEARD_AT_LAST / 2);
     links.reach.retain(|&osd, _| map.is_up(osd));
     links.doubted.retain(|&osd, _| map.osd(osd).is_some_and(|info| info.booted));
     links.left_out.retain(|_, _| now.since(links.chosen_at) < CHOICE_LASTS);
     links.in_maintenance = crate::commands::maintenance::hosts(draft);
     drop_unheard(draft, memory, now);
+
+    // Step 2: turn complaints between OSDs into cuts between hosts. A cut keeps its first time.
     let complaints = complaints(map, memory, now);
-    let cut = |&(by, of): &(OsdId, OsdId)| (host(map, by).to_string(), host(map, of).to_string());
-    let since = |cut: Cut| (memory.links.cuts.get(&cut).copied().unwrap_or(now), cut);
-    memory.links.cuts = complaints.iter().map(cut).map(since).map(|(at, cut)| (cut, at)).collect();
+    let with_time = |cut: Cut| {
+        let since = memory.links.cuts.get(&cut).copied().unwrap_or(now);
+        (cut, since)
+    };
+    memory.links.cuts = complaints.iter().map(|pair| with_time(cut_of(map, pair))).collect();
     find_walled(draft, frame, &mut memory.links);
 
-    let links = &memory.links;
-    let age = |pair: &(OsdId, OsdId)| now.since(links.cuts[&cut(pair)]);
+    // Step 3: choose the hosts that stay. Only a cut between OSDs that are both up blocks writes.
     let mut blocking = complaints.clone();
     blocking.retain(|&(by, of)| map.is_up(by) && map.is_up(of));
-    // A side would look smaller than it is while one of its OSDs still seeks a monitor.
-    let is_awaited = |(id, _)| {
-        memory.reports.about(id).count() > 0
-            && !links.is_heard(now, id)
-            && memory.may_run(now, map, id)
-    };
-    let is_partial = map.osds().any(is_awaited) || blocking.iter().any(|it| age(it) < GATHER / 2);
-    let wait = if is_partial { GATHER_MAX } else { GATHER };
-    let is_blocked = blocking.iter().any(|pair| age(pair) >= wait);
-    // Without a conflict, the hosts that are up are exchanged only on complete evidence.
-    let is_tested = |it: &Waiting| it.links.values().all(|state| *state != LinkState::Untested);
-    let is_calm = links.left_out.is_empty()
-        && links.waiting.values().all(is_tested)
-        && complaints.iter().map(age).min().is_some_and(|age| age >= GATHER);
-    if (is_blocked || is_calm) && !draft.flags().contains(Flag::NoDown) && !mutant!(CutIgnored) {
+    if is_choice_due(map, memory, now, &complaints, &blocking)
+        && !draft.flags().contains(Flag::NoDown)
+        && !mutant!(CutIgnored)
+    {
         let left_out = choice::hosts_to_leave_out(map, memory, &blocking);
         leave_out(draft, &mut memory.links, now, left_out);
     }
+
+    // Step 4: keep metadata servers off the hosts that cannot reach the OSDs which stay.
     let links = &memory.links;
     let is_cut_off = |(id, info): &(OsdId, &nacre_maps::OsdInfo)| {
         let is_cut = |by: &OsdId, of: &OsdId| by == id && map.is_up(*of);
@@ -309,6 +337,42 @@ pub(super) fn review(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Frame<'
     memory.servers.avoid(map.osds().filter(is_cut_off).map(|(_, info)| info));
 }
 
+fn cut_of(map: &OsdMap, &(by, of): &(OsdId, OsdId)) -> Cut {
+    (host(map, by).to_string(), host(map, of).to_string())
+}
+
+/// Whether enough is known of the cuts to choose. Each of the `complaints` must be among the cuts.
+fn is_choice_due(
+    map: &OsdMap,
+    memory: &Memory,
+    now: Instant,
+    complaints: &[(OsdId, OsdId)],
+    blocking: &[(OsdId, OsdId)],
+) -> bool {
+    let links = &memory.links;
+    let age = |pair: &(OsdId, OsdId)| now.since(links.cuts[&cut_of(map, pair)]);
+
+    // Writes are blocked, so the choice waits only for the rest of the complaints. A side would look
+    // smaller than it is while one of its OSDs still seeks a monitor.
+    let is_awaited = |(id, _)| {
+        memory.reports.about(id).count() > 0
+            && !links.is_heard(now, id)
+            && memory.may_run(now, map, id)
+    };
+    let is_partial = map.osds().any(is_awaited) || blocking.iter().any(|it| age(it) < GATHER / 2);
+    let wait = if is_partial { GATHER_MAX } else { GATHER };
+    let is_blocked = blocking.iter().any(|pair| age(pair) >= wait);
+
+    // Without a conflict, the hosts that are up are exchanged only on complete evidence.
+    let is_tested = |it: &Waiting| it.links.values().all(|state| *state != LinkState::Untested);
+    let is_calm = links.left_out.is_empty()
+        && links.waiting.values().all(is_tested)
+        && !complaints.is_empty()
+        && complaints.iter().all(|pair| age(pair) >= GATHER);
+
+    is_blocked || is_calm
+}
+
 /// Each of the `hosts` comes with one that stays and that it cannot reach.
 fn leave_out(draft: &mut Draft<'_>, links: &mut Links, now: Instant, hosts: Vec<Cut>) {
     if hosts.is_empty() {
@@ -316,7 +380,9 @@ fn leave_out(draft: &mut Draft<'_>, links: &mut Links, now: Instant, hosts: Vec<
     }
     reached("mon: hosts left out for a cut link");
     let reason = |(own, other): Cut| (own.clone(), describe(&own, &other, LinkState::Cut));
-    (links.left_out, links.chosen_at) = (hosts.into_iter().map(reason).collect(), now);
+    links.left_out = hosts.into_iter().map(reason).collect();
+    links.chosen_at = now;
+
     for (id, info) in draft.state.osdmap.osds() {
         if let Some(why) = links.left_out.get(&info.host) {
             links.doubted.insert(id, None);

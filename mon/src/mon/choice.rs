@@ -3,6 +3,15 @@
 //! The leader builds the chosen state as a forced quorum does, and makes it its own store. The other
 //! monitors then copy that. The state contains the command's answer, which the client gets when it
 //! repeats its request.
+//!
+//! ```text
+//! halted --(keep)--> 1. ask the best witness --> 2. its store or Offer arrives --> 3. adopt
+//!    |                                              (decide_with)                     ^
+//!    +--(keep current, and no witness runs)-------------------------------------------+
+//! ```
+//!
+//! Nothing is stored before step 3. If the cluster is not halted, `keep current` is an ordinary log
+//! entry, which accepts that some writes may be lost. Discarded OSDs then come back through `rejoin`.
 
 use super::{Mon, Out};
 use crate::commands::{self, Failure, Reply, reply_of};
@@ -15,12 +24,12 @@ use crate::service::timeline::hashes_of;
 use crate::survivor::{Choice, Decision, Survivor};
 use nacre_admin::Command as _;
 use nacre_admin::history::{Keep, Side};
-use nacre_history::{OFFER, Offer, REJOIN, Rejoin, Report, Verdict};
+use nacre_extension::{Embedded as _, RejoinRequest};
+use nacre_history::{Offer, Rejoin, Report, Verdict};
 use nacre_maps::OsdMap;
 use nacre_types::{EntityKind, EntityName, Feature, Instant, OsdId, RequestId};
 use nacre_wire::ErrorCode;
 use nacre_wire::messages::{Command, CommandReply};
-use prost::Message as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,18 +62,25 @@ impl Mon {
         command: &Command,
         out: Out<'_>,
     ) -> Option<CommandReply> {
-        let offer = || Offer::decode(command.input.clone()).ok();
-        let result = match (entity, command.json.as_str()) {
-            (&EntityName::Osd(osd), REJOIN) => self.rejoin(now, osd, offer()?),
-            (EntityName::Osd(_), OFFER) => {
-                self.receive_offer(now, entity, &offer()?, out);
-                Ok(Reply::default())
-            }
-            (_, json) => Keep::parse(json)?
-                .map_err(|misread| Failure::invalid(misread.to_string()))
-                .and_then(|keep| self.keep(now, (entity, request), &keep, out)),
-        };
-        Some(reply_of(result))
+        if let EntityName::Osd(osd) = *entity
+            && let Some(RejoinRequest(offer)) = RejoinRequest::read(command)
+        {
+            return Some(match self.rejoin(now, osd, offer) {
+                Ok(rejoin) => {
+                    let mut reply = reply_of(Ok(Reply::default()));
+                    rejoin.embed(&mut reply);
+                    reply
+                }
+                Err(failure) => reply_of(Err(failure)),
+            });
+        }
+        if let Some(offer) = Offer::read(command) {
+            self.receive_offer(now, entity, &offer, out);
+            return Some(reply_of(Ok(Reply::default())));
+        }
+
+        let keep = Keep::parse(&command.json)?.map_err(|it| Failure::invalid(it.to_string()));
+        Some(reply_of(keep.and_then(|keep| self.keep(now, (entity, request), &keep, out))))
     }
 
     /// Why the leader accepts no change now.
@@ -112,6 +128,8 @@ impl Mon {
             ));
         }
         self.check_single_quorum(now)?;
+
+        // Without the confirmation, each branch below ends by showing its plan.
         let decide = |plan: String| match keep.yes {
             true => Ok(Decision { entity: entity.clone(), request, side: keep.side, plan }),
             false => Err(Failure::new(
@@ -119,7 +137,9 @@ impl Mon {
                 format!("{plan}. Nothing was changed: repeat with --yes-i-really-mean-it"),
             )),
         };
-        let (timeline, current) = (&self.service.timeline, &self.service.timeline.anchor);
+        let timeline = &self.service.timeline;
+        let current = &timeline.anchor;
+
         if keep.side != Side::Current {
             let (witness, report) = self.best_witness(now)?;
             let decision = decide(format!(
@@ -130,6 +150,7 @@ impl Mon {
             ))?;
             return Err(self.ask_witness(now, witness, decision));
         }
+
         if timeline.is_halted() {
             let names: Vec<&str> = timeline.peers.witnesses.keys().map(String::as_str).collect();
             let decision = decide(format!(
@@ -138,7 +159,9 @@ impl Mon {
                 describe(Some(current)),
                 names.join(", ")
             ))?;
-            // Its history tells whether the sender's credential was revoked.
+
+            // The witness's history tells whether the sender's credential was revoked. A new leader
+            // cannot know yet that a witness has stopped, so it asks too.
             if let Ok((witness, _)) = self.best_witness(now)
                 && (self.is_running_witness(now, &witness)
                     || self.leader.iter().any(|it| now.since(it.memory.since) < HEARD_WITHIN))
@@ -165,10 +188,14 @@ impl Mon {
                 );
                 Work::Accept(decide(plan)?, restored)
             };
+
+            // The client repeats its command, and the entry must be proposed only once.
             if !leader.is_accepting() {
                 leader.push(now, work, Duration::ZERO);
             }
         }
+
+        // Success is reported only from the stored state, when the client asks again.
         Err(not_yet("the choice is being recorded"))
     }
 
@@ -184,6 +211,7 @@ impl Mon {
             let count = monitors.len();
             monitors.into_iter().find(|(_, members)| 2 * count > *members)
         };
+
         let running = monitors.clone().filter(|(entity, _)| self.is_running_witness(now, entity));
         if let Some((other, _)) = of_majority(running.collect()) {
             return Err(Failure::invalid(format!(
@@ -193,6 +221,7 @@ impl Mon {
                 self.me
             )));
         }
+
         let is_new = self.leader.iter().any(|it| now.since(it.memory.since) < HEARD_WITHIN);
         match is_new && of_majority(monitors.collect()).is_some() {
             true => Err(not_yet("the leader has not heard yet which other monitors run")),
@@ -227,13 +256,11 @@ impl Mon {
                 _ => self.service.auth.contains(entity),
             })
             .max_by_key(|(entity, report)| {
+                // In this order: it can reply, it has the whole state, it has seen the most.
+                let runs = self.is_running_witness(now, entity);
+                let is_monitor = entity.kind() == EntityKind::Mon;
                 let rank = report.anchor.as_ref().map(|anchor| anchor.rank());
-                (
-                    self.is_running_witness(now, entity),
-                    entity.kind() == EntityKind::Mon,
-                    report.osdmap_epoch,
-                    rank,
-                )
+                (runs, is_monitor, report.osdmap_epoch, rank)
             })
             .ok_or_else(|| {
                 let mut names = self.service.timeline.peers.witnesses.keys();
@@ -260,6 +287,8 @@ impl Mon {
                 "nothing was chosen, because of the history of {witness}: {reason}"
             ));
         }
+
+        // An OSD learns of the request from its next notice, and a monitor from the next standing.
         if let (EntityName::Osd(osd), Some(leader)) = (&witness, &mut self.leader) {
             leader.memory.witnesses.asked_osd = Some(*osd);
         }
@@ -277,9 +306,11 @@ impl Mon {
     }
 
     fn receive_offer(&mut self, now: Instant, from: &EntityName, offer: &Offer, out: Out<'_>) {
+        // An OSD must not be able to replace the monitors' state unasked.
         if self.choice.as_ref().is_none_or(|choice| choice.witness != *from) {
             return;
         }
+
         let copy = StateCopy::open(&offer.state_copy, &RecoveryKey::of(self.service.authority().1));
         let survivor = copy
             .map_err(|_| "it has no intact copy of the monitors' state".to_string())
@@ -290,12 +321,15 @@ impl Mon {
     fn decide_with(&mut self, now: Instant, survivor: Result<Survivor, String>, out: Out<'_>) {
         let Some(mut choice) = self.choice.take() else { return };
         let is_copy = choice.witness.kind() == EntityKind::Osd;
+
+        // A credential that the other history has revoked must not choose, for either side.
         let allowed =
             survivor.iter().try_for_each(|it| it.check_decider(&self.service, &choice.decision));
         let result = allowed.and_then(|()| {
             if choice.decision.side == Side::Current {
                 return self.keep_current(now, choice.decision.clone(), out);
             }
+
             let survivor = survivor?;
             survivor.check_members(&self.service)?;
             let mut discarded = survivor.foreign_osdmaps(&self.service);
@@ -303,6 +337,8 @@ impl Mon {
             discarded.extend(self.service.timeline.recent.iter().filter(|_| !is_copy));
             self.adopt(now, survivor, (choice.decision.clone(), discarded, is_copy), out)
         });
+
+        // The client gets the failure with its next repetition.
         choice.failure = result.err();
         self.choice = Some(choice);
     }
@@ -314,9 +350,11 @@ impl Mon {
         (decision, discarded, is_copy): (Decision, Vec<u64>, bool),
         out: Out<'_>,
     ) -> Result<(), String> {
+        // The new state must rank above every anchor that a peer holds, or that peer would be ahead.
         let timeline = &self.service.timeline;
         let anchors = timeline.peers.witnesses.values().filter_map(|report| report.anchor.as_ref());
         anchors.chain([&timeline.anchor]).for_each(|anchor| survivor.pass(anchor));
+
         let choice = Choice {
             decision,
             discarded,
@@ -328,10 +366,14 @@ impl Mon {
         self.replace_store(now, writes.map_err(|error| error.to_string())?, out)
     }
 
-    fn rejoin(&mut self, now: Instant, osd: OsdId, offer: Offer) -> Result<Reply, Failure> {
-        let (state, map) = (&self.service, &self.service.osdmap);
+    /// Tells a discarded OSD which PGs to keep. It deletes all others, so each step must be certain.
+    fn rejoin(&mut self, now: Instant, osd: OsdId, offer: Offer) -> Result<Rejoin, Failure> {
+        let state = &self.service;
+        let map = &state.osdmap;
         let leader = self.leader.as_mut().ok_or_else(|| not_yet("this monitor does not lead"))?;
         let theirs = OsdMap::decode(&offer.osdmap).map_err(|e| Failure::invalid(e.to_string()))?;
+
+        // Step 1: the chosen history must have discarded this OSD's, and be in no doubt itself.
         let verdict = state.judge(EntityKind::Osd, &state.verified(true, offer.report));
         if verdict != Verdict::Discarded || !state.auth.contains(&EntityName::Osd(osd)) {
             return Err(not_yet("its history has not been discarded"));
@@ -340,10 +382,14 @@ impl Mon {
         if state.timeline.is_halted() || leader.memory.witnesses.is_waiting(state) {
             return Err(not_yet("the monitors accept no changes now"));
         }
+
+        // Step 2: the osdmap moves past the epochs and snapshot IDs that the OSD has used.
         if !rejoin::is_prepared(map, osd, &theirs) {
             leader.prepare_rejoin(now, osd, Arc::new(theirs));
             return Err(not_yet("the osdmap is being prepared"));
         }
+
+        // Step 3: each of its PGs has peered without it, or is known to need its copy.
         let keep = rejoin::pgs_to_keep(&self.service, &leader.memory, &theirs).map_err(|why| {
             let refused = Some(format!("it still has the discarded history, because {why}"));
             leader.memory.boots.insert(osd, BootAsked { at: now, address: String::new(), refused });
@@ -351,9 +397,6 @@ impl Mon {
         })?;
         let keep = keep.into_iter().map(|pg| pg.as_u64()).collect();
         let foreign_shard_pools = rejoin::foreign_shard_pools(map, &theirs);
-        let output =
-            Rejoin { anchor: Some(state.timeline.anchor.clone()), keep, foreign_shard_pools }
-                .encode_to_vec();
-        Ok(Reply { output, ..Reply::default() })
+        Ok(Rejoin { anchor: Some(state.timeline.anchor.clone()), keep, foreign_shard_pools })
     }
 }

@@ -12,6 +12,7 @@ use nacre_admin::auth::GetOrCreate;
 use nacre_admin::host::Join;
 use nacre_admin::table::LaterChange;
 use nacre_admin::{Change, Question};
+use nacre_extension::Extensions;
 use nacre_history::Verdict;
 use nacre_types::{EntityName, Instant, RequestId};
 use nacre_wire::messages::{Command, CommandReply, MonForward};
@@ -26,7 +27,7 @@ impl Mon {
         &mut self,
         now: Instant,
         from: &Peer,
-        packet: Packet,
+        (packet, extensions): (Packet, &Extensions),
         out: Out<'_>,
     ) {
         let Message::Command(command) = packet.message else { return };
@@ -46,7 +47,7 @@ impl Mon {
             return refuse(self, ErrorCode::TryAgain, text.into(), out);
         }
         // An OSD must not replace its copy of the state with that of another history.
-        let report = self.report_in(&from.entity, &packet.data);
+        let report = self.report_in(&from.entity, extensions);
         if report.is_some_and(|it| self.service.judge(from.entity.kind(), &it) != Verdict::Shared) {
             let text = "this monitor lacks changes that the sender has seen";
             return refuse(self, ErrorCode::TryAgain, text.into(), out);

@@ -10,7 +10,8 @@ use crate::quorum;
 use crate::service::Service;
 use crate::session::osdmaps_after;
 use bytes::Bytes;
-use nacre_history::{Standing, Verdict, attached};
+use nacre_extension::{Error as ExtensionError, Extension, Extensions};
+use nacre_history::{Standing, Verdict};
 use nacre_types::buggify;
 use nacre_types::wording::Phrase;
 use nacre_types::{EntityKind, EntityName, Epoch, Feature, Instant, Level, OsdId};
@@ -27,12 +28,14 @@ use std::time::Duration;
 const LOG_LINES_MAX: usize = 100;
 /// Many times the size of a report, which is checked before its sender is.
 const REPORT_BYTES_MAX: usize = 4096;
+/// An OSD's statistics come with the layouts of all coded PGs that it leads, at about 30 bytes each.
+const STATS_PAYLOAD_BYTES_MAX: usize = 1 << 20;
 /// Acting sets one message may ask for.
 const PG_TEMP_WANTS_MAX: usize = 70_000;
 
 impl Mon {
     pub(super) fn receive(&mut self, now: Instant, from: Peer, packet: Packet, out: Out<'_>) {
-        if !packet.message.may_come(from.entity.kind(), EntityKind::Mon) {
+        if !nacre_extension::may_come(&packet.message, from.entity.kind(), EntityKind::Mon) {
             let text =
                 format!("{} may not send {} to a monitor", from.entity, packet.message.name());
             return self.refuse(&from, &packet, ErrorCode::NotPermitted, &text, out);
@@ -40,21 +43,34 @@ impl Mon {
         if !self.admit_level(now, &from, &packet, out) {
             return;
         }
+        let sender = from.entity.kind();
+        let payload_max = match packet.message {
+            Message::OsdStats(_) => STATS_PAYLOAD_BYTES_MAX,
+            _ => REPORT_BYTES_MAX,
+        };
+        if sender != EntityKind::Mon && packet.data.bytes.len() > payload_max {
+            let text = format!("a message to a monitor has at most {payload_max} bytes of payload");
+            return self.refuse(&from, &packet, ErrorCode::TooLarge, &text, out);
+        }
+        let extensions = match nacre_extension::receive(
+            &packet.message,
+            &packet.data,
+            sender,
+            EntityKind::Mon,
+        ) {
+            Ok(extensions) => extensions,
+            Err(error) => return self.refuse_extension(&from, &packet, &error, out),
+        };
         if let EntityName::Mon(name) = &from.entity {
             let name = name.clone();
-            return self.receive_from_mon(now, &name, from, packet, out);
-        }
-        if packet.data.bytes.len() > REPORT_BYTES_MAX {
-            let text =
-                format!("a message to a monitor has at most {REPORT_BYTES_MAX} bytes of payload");
-            return self.refuse(&from, &packet, ErrorCode::TooLarge, &text, out);
+            return self.receive_from_mon(now, &name, from, (packet, extensions), out);
         }
         if self.is_set_aside() {
             return out.push(MonEffect::CloseSession(from.session));
         }
         let is_subscription = matches!(packet.message, Message::Subscribe(_));
         let wants_maps = is_subscription || matches!(packet.message, Message::MapRequest(_));
-        let report = wants_maps.then(|| self.report_in(&from.entity, &packet.data)).flatten();
+        let report = wants_maps.then(|| self.report_in(&from.entity, &extensions)).flatten();
         let unshared =
             report.filter(|it| self.service.judge(from.entity.kind(), it) != Verdict::Shared);
         if let Some(report) = unshared.clone() {
@@ -72,7 +88,7 @@ impl Mon {
             // Whoever was made a moment ago may be known to the leader alone, which judges
             // commands.
             if matches!(packet.message, Message::Command(_)) && self.leader_name().is_some() {
-                return self.receive_command(now, &from, packet, out);
+                return self.receive_command(now, &from, (packet, &extensions), out);
             }
             return self.refuse_unknown(now, &from, &packet, out);
         }
@@ -97,14 +113,14 @@ impl Mon {
                 });
             }
             Message::MapRequest(ref request) => self.send_maps(&from, request, out),
-            Message::Command(_) => self.receive_command(now, &from, packet, out),
+            Message::Command(_) => self.receive_command(now, &from, (packet, &extensions), out),
             Message::OsdBoot(_)
             | Message::OsdAlive(_)
             | Message::OsdFailure(_)
             | Message::OsdStopping(_)
             | Message::OsdPgTemp(_)
             | Message::OsdStats(_)
-            | Message::ClusterLog(_) => self.hand_to_leader(now, &from, packet, out),
+            | Message::ClusterLog(_) => self.hand_to_leader(now, &from, (packet, &extensions), out),
             // A peer that refuses us has nothing to be answered; a late answer of a former session
             // neither.
             Message::Refused(_) => {}
@@ -161,6 +177,11 @@ impl Mon {
         out.push(MonEffect::Send { to: Address::Session(to.session), packet });
     }
 
+    fn refuse_extension(&self, to: &Peer, packet: &Packet, error: &ExtensionError, out: Out<'_>) {
+        let packet = self.packet(error.refusal(&packet.message)).request(packet.request);
+        out.push(MonEffect::Send { to: Address::Session(to.session), packet });
+    }
+
     fn send_maps(&self, to: &Peer, request: &MapRequest, out: Out<'_>) {
         let (maps, _) = osdmaps_after(&self.service, Epoch(request.after), request.full);
         out.push(MonEffect::Send { to: Address::Session(to.session), packet: self.packet(maps) });
@@ -173,20 +194,18 @@ impl Mon {
         now: Instant,
         name: &str,
         from: Peer,
-        packet: Packet,
+        (packet, mut extensions): (Packet, Extensions),
         out: Out<'_>,
     ) {
+        let standing = extensions.get::<Standing>().cloned();
+        // Raft's own checkpoints come without one.
+        let is_store = standing.is_some();
         if let Message::MonHello(hello) = &packet.message {
             if !hello.forced_monmap.is_empty() {
                 return self.receive_removal(name, hello, out);
             }
-            self.report_removal(now, &from, (hello, &packet.data), out);
+            self.report_removal(now, &from, (hello, standing.as_ref()), out);
         }
-        let has_standing = matches!(
-            packet.message,
-            Message::MonHello(_) | Message::MonRaft(_) | Message::MonCheckpoint(_)
-        );
-        let standing = has_standing.then(|| attached::<Standing>(&packet.data)).flatten();
         if let Some(standing) = &standing
             && self.receive_from_newcomer(
                 now,
@@ -227,9 +246,17 @@ impl Mon {
         if takes_part && !self.is_forked_from(raft_id) {
             self.heard.insert(name.into(), now);
         }
+        match extensions.take_message() {
+            None => {}
+            Some(Extension::RelayedReport(relayed)) => return self.receive_relayed(now, relayed),
+            Some(other) => {
+                let error = ExtensionError::Unhandled { kind: other.kind() };
+                return self.refuse_extension(&from, &packet, &error, out);
+            }
+        }
         match packet.message {
             Message::MonRaft(raft) => self.receive_raft(now, name, raft_id, &raft, out),
-            Message::MonCheckpoint(piece) if !packet.data.is_empty() => {
+            Message::MonCheckpoint(piece) if is_store => {
                 self.receive_store(now, (name, raft_id), piece, out);
             }
             Message::MonCheckpoint(piece) => self.receive_piece(now, name, raft_id, piece, out),
@@ -240,7 +267,7 @@ impl Mon {
             }
             Message::MonForwardReply(reply) => self.receive_forward_reply(reply, out),
             Message::Subscribe(ref request) => {
-                let report = self.report_in(&from.entity, &packet.data);
+                let report = self.report_in(&from.entity, &extensions);
                 if self.sessions.subscribe(&from, packet.level, request, report) {
                     self.sessions.push(from.session, &self.service, &mut |session, packet| {
                         out.push(MonEffect::Send { to: Address::Session(session), packet });
@@ -248,7 +275,7 @@ impl Mon {
                 }
             }
             Message::MapRequest(ref request) => self.send_maps(&from, request, out),
-            Message::Command(_) => self.receive_command(now, &from, packet, out),
+            Message::Command(_) => self.receive_command(now, &from, (packet, &extensions), out),
             Message::Refused(refused) => {
                 let text: String = refused.message.chars().take(300).collect();
                 self.log_sometimes(
@@ -375,11 +402,17 @@ impl Mon {
 
     /// Daemons' messages: handled if this monitor leads, else handed on. They are resent by whoever
     /// sent them.
-    fn hand_to_leader(&mut self, now: Instant, from: &Peer, packet: Packet, out: Out<'_>) {
+    fn hand_to_leader(
+        &mut self,
+        now: Instant,
+        from: &Peer,
+        (packet, extensions): (Packet, &Extensions),
+        out: Out<'_>,
+    ) {
         if self.leader.is_some() {
-            if self.hear_report(now, &from.entity, (&packet.message, &packet.data))
+            if self.hear_report(now, &from.entity, (&packet.message, extensions))
                 && let Err(text) =
-                    self.daemon_message(now, &from.entity, &packet.message, &packet.data)
+                    self.daemon_message(now, &from.entity, &packet.message, extensions)
             {
                 self.refuse(from, &packet, ErrorCode::NotPermitted, &text, out);
             }
@@ -402,6 +435,12 @@ impl Mon {
         self.service.auth.first_issues.get(entity).copied().unwrap_or(0)
     }
 
+    /// Whether another monitor has checked an entity's certificate against an earlier entity of this
+    /// name, or none.
+    pub(super) fn is_other_issue(&self, entity: &EntityName, first_issue: u64) -> bool {
+        self.service.auth.contains(entity) && first_issue != self.first_issue(entity)
+    }
+
     fn receive_forward(
         &mut self,
         now: Instant,
@@ -413,23 +452,40 @@ impl Mon {
         let Ok(entity) = forward.entity.parse::<EntityName>() else { return };
         let kind = u16::try_from(forward.kind).unwrap_or(0);
         let Ok(message) = Message::decode(kind, &forward.body) else { return };
-        if !message.may_come(entity.kind(), EntityKind::Mon) {
+        if !nacre_extension::may_come(&message, entity.kind(), EntityKind::Mon) {
             return;
         }
+        // The original sender counts, and a monitor of release 0.3.0 forwards without this check.
+        let extensions = match nacre_extension::receive(
+            &message,
+            &packet.data,
+            entity.kind(),
+            EntityKind::Mon,
+        ) {
+            Ok(extensions) => extensions,
+            Err(error) => {
+                let text = format!("refused a message of {entity} through mon.{name}: {error}");
+                self.log_sometimes(now, out, "forwarded extension", text);
+                if let Message::Command(_) = message {
+                    let refusal = error.refusal(&message);
+                    let failure = Failure::new(refusal.code(), refusal.message);
+                    self.answer_mon(name, forward.id, reply_of(Err(failure)), out);
+                }
+                return;
+            }
+        };
         // Whoever handed it over tries again: with us if we get to lead, else elsewhere.
         if self.leader.is_none() {
             return;
         }
-        // That monitor has checked the certificate against an earlier entity of this name, or none.
-        if self.service.auth.contains(&entity) && forward.first_issue != self.first_issue(&entity) {
+        if self.is_other_issue(&entity, forward.first_issue) {
             return;
         }
         if let Message::Command(command) = message {
             let origin = Origin::Mon { name: name.into(), id: forward.id };
             self.lead_command(now, origin, entity, packet.request, &command, out);
-        } else if self.hear_report(now, &entity, (&message, &packet.data))
-            && !matches!(message, Message::Subscribe(_))
-            && let Err(text) = self.daemon_message(now, &entity, &message, &packet.data)
+        } else if self.hear_report(now, &entity, (&message, &extensions))
+            && let Err(text) = self.daemon_message(now, &entity, &message, &extensions)
         {
             self.log_sometimes(now, out, &format!("daemon {entity}"), text);
         }
@@ -463,7 +519,7 @@ impl Mon {
         now: Instant,
         entity: &EntityName,
         message: &Message,
-        data: &nacre_wire::Data,
+        extensions: &Extensions,
     ) -> Result<(), String> {
         let slow = if buggify("mon: slow batch") { 20 } else { 1 };
         let wait = Duration::from_millis(self.config.batch.wait_ms) * slow;
@@ -501,7 +557,7 @@ impl Mon {
             }
             Message::OsdStats(stats) => {
                 is(stats.osd)?;
-                let layouts = nacre_history::attached(data).unwrap_or_default();
+                let layouts = extensions.get().cloned().unwrap_or_default();
                 leader.memory.stats(now, &self.service.osdmap, stats.clone(), layouts);
                 self.note_osd_ahead(stats);
                 return Ok(());

@@ -9,11 +9,11 @@ use crate::event::{MonEffect, Write};
 use crate::records::{self, Identity};
 use crate::service::Service;
 use bytes::Bytes;
-use nacre_history::{Report, Standing, Verdict, attached};
+use nacre_history::{Report, Standing, Verdict};
 use nacre_maps::MonMap;
 use nacre_types::{EntityKind, Feature, Instant, mutant};
 use nacre_wire::messages::MonHello;
-use nacre_wire::{Address, Data, Peer};
+use nacre_wire::{Address, Peer};
 
 fn proves_removal(hello: &MonHello, own: &MonMap, identity: &Identity) -> bool {
     MonMap::decode(&hello.forced_monmap).is_ok_and(|map| map.supersedes(own, identity.raft_id))
@@ -58,7 +58,7 @@ impl Mon {
         &mut self,
         now: Instant,
         from: &Peer,
-        (hello, data): (&MonHello, &Data),
+        (hello, standing): (&MonHello, Option<&Standing>),
         out: Out<'_>,
     ) {
         let monmap = &self.service.monmap;
@@ -67,7 +67,7 @@ impl Mon {
         }
         let is_known = self.service.osdmap.has(Feature::RestoredStores)
             && hello.raft_id <= monmap.last_raft_id;
-        let anchor = attached::<Standing>(data).map(|standing| standing.anchor);
+        let anchor = standing.map(|standing| standing.anchor.clone());
         let report = self.service.verified(false, Report { anchor, ..Report::default() });
         let verdict = self.service.judge(EntityKind::Mon, &report);
         if is_known

@@ -2,20 +2,25 @@
 
 use super::{LEADERLESS_MAX, Mon, Out};
 use crate::event::MonEffect;
-use nacre_history::{Report, Verdict, attach, attached};
+use nacre_extension::{Extensions, RelayedReport};
+use nacre_history::{Report, Verdict};
 use nacre_types::{EntityName, Feature, Instant};
-use nacre_wire::messages::{MonForward, Subscribe};
-use nacre_wire::{Address, Data, Message};
+use nacre_wire::{Address, Message};
 use std::time::Duration;
 
 /// Subscribers get a new anchor this often, and a millisecond later for each of them.
 const NOTICE_PERIOD: Duration = Duration::from_millis(400);
 
 impl Mon {
-    /// The verified report in a packet's payload.
-    pub(super) fn report_in(&self, sender: &EntityName, data: &Data) -> Option<Report> {
+    /// The verified report among a packet's extensions.
+    pub(super) fn report_in(&self, sender: &EntityName, extensions: &Extensions) -> Option<Report> {
+        extensions.get().cloned().map(|report| self.verified(sender, report))
+    }
+
+    /// Only an OSD of the authmap is believed beyond the anchor, which is signed.
+    fn verified(&self, sender: &EntityName, report: Report) -> Report {
         let is_osd = matches!(sender, EntityName::Osd(_)) && self.service.auth.contains(sender);
-        attached(data).map(|report| self.service.verified(is_osd, report))
+        self.service.verified(is_osd, report)
     }
 
     /// On the leader: whether a daemon's message counts, by the report that came with it.
@@ -23,9 +28,9 @@ impl Mon {
         &mut self,
         now: Instant,
         sender: &EntityName,
-        (message, data): (&Message, &Data),
+        (message, extensions): (&Message, &Extensions),
     ) -> bool {
-        let report = self.report_in(sender, data);
+        let report = self.report_in(sender, extensions);
         let Some(leader) = &mut self.leader else { return false };
         let witnesses = &mut leader.memory.witnesses;
         if let EntityName::Osd(osd) = *sender
@@ -37,7 +42,11 @@ impl Mon {
                 leader.memory.links.hear(now, osd);
             }
             if runs {
-                leader.memory.links.reach.insert(osd, attached(data).unwrap_or_default());
+                leader
+                    .memory
+                    .links
+                    .reach
+                    .insert(osd, extensions.get().cloned().unwrap_or_default());
             }
         }
         report.is_none_or(|report| witnesses.hear(now, &self.service, sender, report))
@@ -56,13 +65,34 @@ impl Mon {
         } else if let Some(leader) = self.leader_name().filter(|name| *name != self.config.name)
             && let Some(to) = self.mon_address(leader)
         {
-            let forward = MonForward {
-                first_issue: self.first_issue(sender),
+            let relayed = RelayedReport {
                 entity: sender.to_string(),
-                kind: Message::from(Subscribe::default()).kind().into(),
-                ..MonForward::default()
+                first_issue: self.first_issue(sender),
+                report: Some(report),
             };
-            out.push(MonEffect::Send { to, packet: attach(self.packet(forward), &report) });
+            let packet = nacre_extension::packet(self.service.osdmap.epoch(), relayed);
+            out.push(MonEffect::Send { to, packet });
+        }
+    }
+
+    /// Takes what another monitor has sent with [`Mon::pass_report`]. It repeats that on each tick.
+    pub(super) fn receive_relayed(&mut self, now: Instant, relayed: RelayedReport) {
+        let Ok(sender) = relayed.entity.parse::<EntityName>() else { return };
+        if self.is_other_issue(&sender, relayed.first_issue) {
+            return;
+        }
+        let report = relayed.report.map(|report| self.verified(&sender, report));
+        let Some(leader) = &mut self.leader else { return };
+
+        let witnesses = &mut leader.memory.witnesses;
+        if let EntityName::Osd(osd) = sender
+            && self.service.osdmap.osd(osd).is_some()
+        {
+            // An OSD that gets no maps is heard, but does not count as running.
+            witnesses.note_osd(now, osd, false);
+        }
+        if let Some(report) = report {
+            witnesses.hear(now, &self.service, &sender, report);
         }
     }
 

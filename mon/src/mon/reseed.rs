@@ -2,6 +2,15 @@
 //!
 //! If one's history contains the other's, or an operator has chosen it, the other replaces its store
 //! with a copy. Otherwise they exchange no Raft messages, so that both histories stay whole.
+//!
+//! ```text
+//! receiver                                        donor
+//!    |<------------------ Standing ---------------->|  1. Both compare, with each message.
+//!    |---------- Standing {wants_store} ----------->|  2. The receiver picks one donor.
+//!    |<------- the store's pieces, Standing --------|  3. It checks its choice again,
+//!    |                                                    and writes the store in one batch.
+//!    |                                                 4. Once that is durable, it reopens.
+//! ```
 
 use super::{Mon, Out};
 use crate::checkpoint::{self, Checkpoints};
@@ -9,7 +18,8 @@ use crate::config::MonConfig;
 use crate::event::{MonEffect, Write};
 use crate::{quorum, records};
 use bytes::Bytes;
-use nacre_history::{Report, Standing, Verdict, attach};
+use nacre_extension::attach;
+use nacre_history::{Report, Standing, Verdict};
 use nacre_types::{EntityKind, EntityName, Feature, Instant, fnv1a64, reached};
 use nacre_wire::messages::{LogLevel, MonCheckpoint, MonHello};
 use nacre_wire::{Address, Packet, SessionId};
@@ -33,8 +43,11 @@ pub(super) struct Reseed {
 
 #[derive(Default)]
 struct Peer {
+    /// The last one that it has sent.
     standing: Standing,
+    /// It stays set until the peer opens another store, because Raft cannot repair the difference.
     logs_differ: bool,
+    /// When this monitor last sent it a store.
     sent_at: Option<Instant>,
     /// If it is missing from this monitor's monmap: its session, and when it last spoke.
     newcomer: Option<(SessionId, Instant)>,
@@ -58,7 +71,8 @@ impl Mon {
     /// Only the monitor with more changes can tell, so both verdicts count.
     pub(super) fn is_forked_from(&self, raft_id: u64) -> bool {
         self.reseed.peers.get(&raft_id).is_some_and(|peer| {
-            self.verdict_of(&peer.standing).max(Some(self.verdict_on(peer))) > Some(Verdict::Ahead)
+            let is_fork = |verdict| matches!(verdict, Verdict::Forked | Verdict::Discarded);
+            is_fork(self.verdict_on(peer)) || self.verdict_of(&peer.standing).is_some_and(is_fork)
         })
     }
 
@@ -69,23 +83,36 @@ impl Mon {
             && peers.any(|(&id, peer)| peer.standing.is_leader && self.is_forked_from(id))
     }
 
+    /// Whether this monitor should give up its store for a copy of the peer's.
     fn is_replaced_by(&self, peer: &Peer) -> bool {
         let theirs = &peer.standing;
-        let (own, leads) =
-            (&self.service.timeline.anchor, theirs.is_leader && theirs.term >= self.quorum.term());
-        let is_further = theirs.anchor.rank() > own.rank() || leads;
+        match self.verdict_of(theirs) {
+            // The peer has all changes of this monitor, so a copy loses nothing.
+            Some(Verdict::Shared) => self.needs_store_of(peer),
+            // An operator has given up this monitor's changes.
+            Some(Verdict::Discarded) => true,
+            // This store may have the only copy of some changes.
+            Some(Verdict::Ahead | Verdict::Forked) | None => false,
+        }
+    }
+
+    /// Whether Raft alone cannot bring this monitor up to date with a peer that has all its changes.
+    fn needs_store_of(&self, peer: &Peer) -> bool {
+        let theirs = &peer.standing;
+        let own = &self.service.timeline.anchor;
+        let leads = theirs.is_leader && theirs.term >= self.quorum.term();
+
+        // A leader does not resend the entries that this monitor has acknowledged and then lost.
         let has_lost = self.quorum.has_forgotten() && theirs.applied >= self.quorum.lost_index;
+        // A choice replaces a store, and is not an entry of the log.
+        let has_missed_choice = theirs.anchor.choices > own.choices;
         // Raft cannot bring this monitor up to date through a member that it does not know.
         let is_stuck =
             theirs.raft_id > self.service.monmap.last_raft_id && (leads || self.quorum.is_leader());
-        match self.verdict_of(theirs) {
-            Some(Verdict::Shared) => {
-                has_lost
-                    || theirs.anchor.choices > own.choices
-                    || ((peer.logs_differ || is_stuck) && is_further)
-            }
-            verdict => verdict == Some(Verdict::Discarded),
-        }
+        // With equal changes, each could copy the other. The leader's store wins that tie.
+        let is_further = theirs.anchor.rank() > own.rank() || leads;
+
+        has_lost || has_missed_choice || ((peer.logs_differ || is_stuck) && is_further)
     }
 
     /// The one monitor whose store this one asks for.
@@ -181,23 +208,31 @@ impl Mon {
             let entity = EntityName::Mon(name.into());
             leader.memory.witnesses.hear(now, &self.service, &entity, report_of(&standing));
         }
+
+        // What a peer has concluded about an earlier store of this monitor no longer holds.
         let is_for_me = standing.seen_instance == self.config.seed;
+        // In one log, more changes mean more entries. Entries that change nothing exist too, so an
+        // equal number of changes says nothing.
         let by_index = standing.applied.cmp(&self.quorum.applied());
         let by_changes = standing.anchor.position.cmp(&self.service.timeline.anchor.position);
         let logs_differ = (by_changes.is_ne() && by_changes != by_index)
             || (is_for_me && standing.logs_differ)
             || self.quorum.lacks(standing.applied, standing.applied_term, standing.term);
+
         if standing.has_heard_osds && self.quorum.leader() == Some(from) {
             self.osds_heard_at = Some(now);
         }
+
         let peer = self.reseed.peers.entry(from).or_default();
         if peer.standing.instance != standing.instance {
             *peer = Peer::default();
         }
         peer.newcomer = None;
+        peer.logs_differ |= logs_differ;
+
         let is_due = peer.sent_at.is_none_or(|at| now.since(at) >= RESEND_AFTER);
         let sends_store = is_for_me && standing.wants_store && is_due;
-        (peer.standing, peer.logs_differ) = (standing, peer.logs_differ || logs_differ);
+        peer.standing = standing;
         if sends_store {
             peer.sent_at = Some(now);
             self.send_store(name, from, out);
@@ -234,10 +269,12 @@ impl Mon {
         piece: MonCheckpoint,
         out: Out<'_>,
     ) {
+        // Every piece has a standing, so this is judged anew up to the last one.
         if self.donor() != Some(from) {
             return;
         }
         let Some(store) = self.reseed.arriving.piece_alone(from, piece) else { return };
+
         let result = self.own_copy_of(store).and_then(|records| {
             if self.reseed.peers.get(&from).is_some_and(|peer| self.is_replaced_by(peer)) {
                 reached("mon: store replaced by a peer's");
@@ -245,6 +282,8 @@ impl Mon {
                 self.log(out, LogLevel::Warning, text);
                 return self.replace_store(now, records, out);
             }
+
+            // Otherwise it is the donor because an operator has chosen its history.
             self.keep_store(now, &records, out);
             Ok(())
         });
@@ -270,9 +309,12 @@ impl Mon {
         store: Vec<Write>,
         out: Out<'_>,
     ) -> Result<(), String> {
+        // The seed is the instance, by which peers see that their verdicts are outdated.
         let seed = fnv1a64(&[self.config.seed.to_le_bytes(), now.0.to_le_bytes()].concat());
         let config = MonConfig { seed, ..self.config.clone() };
+        // Opening comes first, so that a store which does not open replaces nothing.
         let next = Mon::open(config, records::stored(&store), now).map_err(|e| e.to_string())?;
+
         let writes = self.quorum.log_removals().chain(store).collect();
         let token = self.quorum.reserve_token();
         self.reseed.next = Some((token, Box::new(next)));
@@ -286,12 +328,20 @@ impl Mon {
             return;
         };
         let old = std::mem::replace(self, *next);
+
+        // What the witnesses have seen may be missing from the new store too.
         let recorded = old.service.timeline.peers.witnesses.into_iter();
         let recorded = recorded.filter_map(|(name, report)| Some((name.parse().ok()?, report)));
         self.reseed.witnesses = recorded.chain(old.reseed.witnesses).collect();
+
         // Their histories are checked again when they reconnect.
         old.sessions.all().into_iter().for_each(|id| out.push(MonEffect::CloseSession(id)));
-        (self.background, self.host, self.addresses) = (old.background, old.host, old.addresses);
-        (self.wall_offset_ms, self.next_sign) = (old.wall_offset_ms, old.next_sign);
+
+        // These belong to the process, not to the store.
+        self.background = old.background;
+        self.host = old.host;
+        self.addresses = old.addresses;
+        self.wall_offset_ms = old.wall_offset_ms;
+        self.next_sign = old.next_sign;
     }
 }

@@ -3,7 +3,7 @@
 use super::harness::World;
 use super::risks::{check, report, world};
 use super::support::{ask, crash};
-use crate::{SEAL_REPORT, health_codes};
+use crate::{Embedded as _, Seal, health_codes};
 use nacre_types::{Epoch, Level, OsdId, PgId, PoolId};
 use nacre_wire::Packet;
 use nacre_wire::messages::{HostState, OsdBoot, OsdStats, PgStat, Subscribe};
@@ -72,8 +72,9 @@ fn monitors_that_lack_a_seal_or_its_key_are_reported() {
         ([Some(""); 3], None),
     ] {
         for (rank, seal) in seals.into_iter().enumerate() {
-            let unreachable = seal.iter().map(|it| (SEAL_REPORT.into(), (*it).into())).collect();
-            world.mon_mut(rank).set_host_state(HostState { unreachable, ..HostState::default() });
+            let mut host = HostState::default();
+            seal.into_iter().for_each(|failure| Seal { failure: failure.into() }.embed(&mut host));
+            world.mon_mut(rank).set_host_state(host);
         }
         world.run(Duration::from_secs(3));
         let codes = Vec::from_iter(raised(world).into_iter().filter(|it| it.contains("SEAL")));

@@ -6,7 +6,7 @@ use super::risks::check;
 use nacre_admin::Command as _;
 use nacre_admin::erasure::{FullDf, FullLs};
 use nacre_erasure::messages::{Layout, Layouts, ShardReport};
-use nacre_history::attach;
+use nacre_extension::attach;
 use nacre_maps::{Flag, OsdMap};
 use nacre_types::{Epoch, Level, PgId, PoolId};
 use nacre_wire::Packet;

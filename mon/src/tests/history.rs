@@ -3,8 +3,9 @@
 use super::harness::World;
 use super::risks::{check, report};
 use crate::Survivor;
-use nacre_history::{Anchor, Mark, Notice, Report, attach, attached};
-use nacre_types::{EntityName, Epoch, OsdId, PgId, PoolId, fnv1a64};
+use nacre_extension::{attach, receive};
+use nacre_history::{Anchor, Mark, Notice, Report};
+use nacre_types::{EntityKind, EntityName, Epoch, OsdId, PgId, PoolId, fnv1a64};
 use nacre_wire::messages::{OsdStats, PgStat, Subscribe};
 use nacre_wire::{Data, ErrorCode, Message, Packet};
 use prost::Message as _;
@@ -24,8 +25,9 @@ fn show(world: &mut World, report: &Report) -> Report {
     let session = world.connect("client.admin", leader);
     world.send(session, subscription(report));
     world.run(SETTLE);
-    let notice = world.inbox(session).pop().and_then(|packet| attached::<Notice>(&packet.data));
-    Report { anchor: notice.unwrap().anchor, ..Report::default() }
+    let Packet { message, data, .. } = world.inbox(session).pop().unwrap();
+    let extensions = receive(&message, &data, EntityKind::Mon, EntityKind::Client).unwrap();
+    Report { anchor: extensions.get::<Notice>().unwrap().anchor.clone(), ..Report::default() }
 }
 
 fn create_pool(world: &mut World, name: &str) {

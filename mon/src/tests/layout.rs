@@ -2,8 +2,7 @@
 
 use super::harness::World;
 use super::risks::{check, report, world};
-use nacre_history::attach;
-use nacre_history::links::Reach;
+use nacre_extension::{Embedded as _, Reach, TcpOnly, attach};
 use nacre_maps::Flag;
 use nacre_types::{Epoch, OsdId, PoolId};
 use nacre_wire::Packet;
@@ -122,8 +121,9 @@ fn of_two_equal_hosts_the_one_with_more_clients_stays() {
 #[test]
 fn blocked_udp_is_reported_unless_it_is_meant() {
     let mut world = world(&["h1", "h2", "h3"]);
-    let unreachable = [(format!("{}osd.1", HostState::TCP_ONLY), "10.0.0.2:6800".into())].into();
-    world.mon_mut(0).set_host_state(HostState { unreachable, ..HostState::default() });
+    let mut host = HostState::default();
+    TcpOnly([("osd.1".into(), "10.0.0.2:6800".into())].into()).embed(&mut host);
+    world.mon_mut(0).set_host_state(host);
     world.run(Duration::from_secs(2));
     assert!(check(&mut world, "UDP_BLOCKED").contains("osd.1 at 10.0.0.2:6800"));
     world.ok(json!({"prefix": "config set", "who": "mon", "name": "mon_warn_on_udp_blocked", "value": "false"}));

@@ -9,7 +9,7 @@
 use super::Osd;
 use crate::OsdEffect;
 use crate::token::Purpose;
-use nacre_history::links::LINKS;
+use nacre_extension::Embedded as _;
 use nacre_store::{OSD_META, ObjectStore, StoreError};
 use nacre_types::wording::Phrase;
 use nacre_types::{Epoch, Feature, Instant, Level, Needs, OsdId, Outbox, PgId};
@@ -119,8 +119,7 @@ impl<S: ObjectStore> Osd<S> {
         let (map, grace) = (core.maps.current(), config.tunables.heartbeat_grace);
         let round = core.links.round(now, (config.id, config.instance), map, grace * 3 / 4);
         let (pings, links) = round.filter(|_| map.has(Feature::PartialPartitions)).unzip();
-        metadata.extend(links.map(|links| (LINKS.into(), links)));
-        let message = OsdBoot {
+        let mut message = OsdBoot {
             osd: config.id.0,
             uuid: config.uuid.clone(),
             instance: config.instance,
@@ -134,6 +133,9 @@ impl<S: ObjectStore> Osd<S> {
             version: Level::NEWEST.tag_version(&config.version),
             metadata,
         };
+        if let Some(links) = links {
+            links.embed(&mut message);
+        }
         core.send_mon(out, message);
         self.send_pings(pings.unwrap_or_default(), out);
     }

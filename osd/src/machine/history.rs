@@ -2,14 +2,20 @@
 //!
 //! After writes it raises its mark, makes that durable, and reports it. A monitor that has a higher
 //! mark proves that the store has gone back. In turn, the OSD keeps the newest anchor that it was
-//! shown, by which the monitors see that they have.
+//! shown, by which the monitors see that they have. `nacre_history` has a diagram of both.
+//!
+//! ```text
+//! confirmed --(a write)--> raised --(commit)--> durable, reported --(notice)--> confirmed
+//! ```
 
 use super::boot::{Birth, Phase};
+use super::rejoin::RejoinStage;
 use super::{Core, Osd};
 use crate::OsdEffect;
 use crate::token::Purpose;
 use bytes::Bytes;
-use nacre_history::{Anchor, Mark, Notice, Rejoin, Report, Verdict, attach};
+use nacre_extension::attach;
+use nacre_history::{Anchor, Mark, Notice, Report, Verdict};
 use nacre_maps::Incremental;
 use nacre_store::{OSD_META, ObjectStore, StoreError};
 use nacre_types::{EntityName, Feature, Instant, OsdId, Outbox, fnv1a64, mutant, reached};
@@ -41,23 +47,30 @@ type ReadCopy = Box<dyn Fn() -> Bytes + Send + Sync + UnwindSafe + RefUnwindSafe
 #[derive(Default)]
 pub(crate) struct History {
     pub(super) record: Record,
+    /// The record as it was last given to the store.
     submitted: Record,
+    /// Only this one is reported. After a crash, a higher one would look like a restore.
     durable_mark: u64,
     /// The monitors' mark. The own one waits for it, so that a restored store cannot catch up.
     confirmed_mark: Option<u64>,
     /// The highest known marks of the other OSDs.
     marks: BTreeMap<u32, Mark>,
+    /// Data was written since the mark was last raised.
     pub has_written: bool,
     next_write: Instant,
     pub is_halted: bool,
-    pub(super) is_discarded: bool,
-    pub(super) rejoin: Option<Rejoin>,
+    pub(super) rejoin: RejoinStage,
     pub(super) wants_offer: bool,
     pub(super) next_command: Instant,
     pub(super) read_copy: Option<ReadCopy>,
 }
 
 impl History {
+    /// Whether a monitor has shown this OSD an anchor, which monitors do from level 3.
+    pub(super) fn has_anchor(&self) -> bool {
+        self.record.anchor.is_some()
+    }
+
     fn note_mark(&mut self, osd: u32, mark: Mark) {
         let known = self.marks.entry(osd).or_insert(mark);
         if known.store != mark.store || known.number < mark.number {
@@ -68,15 +81,21 @@ impl History {
     pub fn load(store: &impl ObjectStore) -> Result<History, StoreError> {
         let record = Record::decode(store.meta_get(OSD_META, KEY)?.unwrap_or_default())
             .map_err(|error| StoreError::Corrupt(format!("the progress record: {error}")))?;
-        let (durable_mark, submitted) = (record.mark, record.clone());
-        Ok(History { record, submitted, durable_mark, ..History::default() })
+        Ok(History {
+            durable_mark: record.mark,
+            submitted: record.clone(),
+            record,
+            ..History::default()
+        })
     }
 }
 
 impl<S: ObjectStore> Core<S> {
     pub(super) fn report(&self) -> Report {
-        let (history, map) = (&self.history, self.maps.current());
-        let (store, number) = (fnv1a64(self.config.uuid.as_bytes()), history.durable_mark);
+        let history = &self.history;
+        let map = self.maps.current();
+        let store = fnv1a64(self.config.uuid.as_bytes());
+        let number = history.durable_mark;
         Report {
             anchor: history.record.anchor.clone(),
             osdmap_epoch: map.epoch().0,
@@ -92,15 +111,15 @@ impl<S: ObjectStore> Core<S> {
     }
 
     pub(super) fn with_report(&self, packet: Packet) -> Packet {
-        let is_known = self.history.record.anchor.is_some();
-        if is_known { attach(packet, &self.report()) } else { packet }
+        if self.history.has_anchor() { attach(packet, &self.report()) } else { packet }
     }
 
     /// An OSD that was restored with its memory must learn that before it takes a peer's maps, or it
     /// would be a witness in the new intervals.
     pub(super) fn with_report_for(&self, peer: &EntityName, packet: Packet) -> Packet {
         let EntityName::Osd(osd) = peer else { return self.with_report(packet) };
-        let (mark, your_mark) = (self.report().mark, self.history.marks.get(&osd.0).copied());
+        let mark = self.report().mark;
+        let your_mark = self.history.marks.get(&osd.0).copied();
         attach(packet, &Report { mark, your_mark, ..Report::default() })
     }
 
@@ -114,17 +133,21 @@ impl<S: ObjectStore> Core<S> {
     }
 
     pub(super) fn mark_is_durable(&mut self, now: Instant, mark: u64) {
+        assert!(mark <= self.history.record.mark, "a mark never falls while the OSD runs");
         if std::mem::replace(&mut self.history.durable_mark, mark) < mark {
-            (self.timers.stats, self.timers.boot) = (now, now);
+            // Report it at once, with the statistics or the request to boot.
+            self.timers.stats = now;
+            self.timers.boot = now;
         }
     }
 
     /// Drops what an OSD takes only from a monitor, which has checked its history. Another history
     /// cannot write to its PGs without marking it down, so its own map stays clear of that.
     pub(super) fn restrict_peer_maps(&self, maps: &mut Maps) {
-        if self.history.record.anchor.is_none() {
+        if !self.history.has_anchor() {
             return;
         }
+
         let keeps_up = |bytes: &&Bytes| {
             let Ok(step) = Incremental::decode(bytes) else { return true };
             let own = step.osds.get(&self.config.id).filter(|_| step.epoch > self.maps.epoch());
@@ -139,6 +162,13 @@ impl<S: ObjectStore> Osd<S> {
     /// Adds to a command what a monitor needs to refuse it if it lacks this OSD's history.
     pub fn with_report(&self, packet: Packet) -> Packet {
         self.core.with_report(packet)
+    }
+
+    /// What [`Osd::with_report`] would add, for a file that outlasts the OSD.
+    #[doc(hidden)]
+    pub fn encoded_report(&self) -> Vec<u8> {
+        let report = self.core.history.has_anchor().then(|| self.core.report());
+        report.unwrap_or_default().encode_to_vec()
     }
 
     /// Sets how the OSD reads its copy of the monitors' state, if its history is to be kept.
@@ -156,25 +186,37 @@ impl<S: ObjectStore> Osd<S> {
         notice: Notice,
         out: &mut Outbox<OsdEffect>,
     ) -> bool {
-        let (history, verdict) = (&mut self.core.history, notice.verdict());
+        let history = &mut self.core.history;
         history.wants_offer = notice.wants_offer;
+
+        let verdict = notice.verdict();
         let rank = |anchor: &Option<Anchor>| anchor.as_ref().map(Anchor::rank).unwrap_or_default();
-        let (own, theirs) = (rank(&history.record.anchor), rank(&notice.anchor));
-        if verdict == Verdict::Discarded && theirs.0 > own.0 {
+        let own @ (own_choices, _) = rank(&history.record.anchor);
+        let theirs @ (their_choices, _) = rank(&notice.anchor);
+
+        // Only a choice that is newer than this OSD's anchor can discard it. An older notice is from
+        // before it rejoined.
+        if verdict == Verdict::Discarded && their_choices > own_choices {
             self.discard_history(now, out);
             return false;
         }
-        if verdict != Verdict::Shared || history.is_discarded || theirs.0 < own.0 {
+        // A monitor that has missed a choice may be of the history that was given up.
+        let has_missed_choice = their_choices < own_choices;
+        if verdict != Verdict::Shared || history.rejoin.is_discarded() || has_missed_choice {
             return false;
         }
-        if theirs.0 > own.0 {
+
+        if their_choices > own_choices {
             // The other history's monitors may have named epochs that this one lacks.
             self.core.maps.heard_of = self.core.maps.epoch();
         }
+        // A lagging monitor must neither take back the newer anchor nor end a halt.
         if theirs >= own {
-            (history.record.anchor, history.is_halted) = (notice.anchor, notice.is_halted);
+            history.record.anchor = notice.anchor;
+            history.is_halted = notice.is_halted;
             self.core.shared.is_halted = notice.is_halted;
         }
+
         notice.marks.into_iter().for_each(|(osd, mark)| history.note_mark(osd, mark));
         self.core.history.confirmed_mark = self.check_mark(now, notice.mark, &"the monitors", out);
         true
@@ -201,6 +243,8 @@ impl<S: ObjectStore> Osd<S> {
     ) -> Option<u64> {
         let store = fnv1a64(self.core.config.uuid.as_bytes());
         let number = mark.filter(|mark| mark.store == store)?.number;
+
+        // Witnesses learn only marks that were durable here, so a higher one proves lost writes.
         let record = &mut self.core.history.record;
         if number > record.mark && record.anchor.is_some() && !mutant!(RestoredOsdTrusted) {
             record.mark = number;
@@ -230,10 +274,12 @@ impl<S: ObjectStore> Osd<S> {
             // Each restore of one snapshot draws the same random number.
             let unique = self.core.history.record.mark ^ now.0;
             self.core.config.instance = self.core.rng.next_u64() ^ unique;
-            (self.core.phase, self.core.timers.subscribe) = (Phase::Starting, now);
+            self.core.phase = Phase::Starting;
+            self.core.timers.subscribe = now;
         }
     }
 
+    /// Gives the store a new birth, so that peering takes it as no witness of earlier intervals.
     pub(super) fn become_new(&mut self, mut t: Transaction) {
         let record = &mut self.core.history.record;
         // The lost store may have been one ahead of the monitors.
@@ -246,7 +292,7 @@ impl<S: ObjectStore> Osd<S> {
 
     /// Runs at the end of every step. Heartbeats make sure that there are enough of those.
     pub(super) fn keep_history(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
-        if self.core.history.record.anchor.is_none() || self.core.phase == Phase::Stopped {
+        if !self.core.history.has_anchor() || self.core.phase == Phase::Stopped {
             return;
         }
         if let Some(peer) = self.core.shared.peer_ahead.take() {
@@ -260,16 +306,23 @@ impl<S: ObjectStore> Osd<S> {
     #[inline(never)]
     fn update_record(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
         self.follow_choice(now, out);
+
+        // Deletions of shards wait for a confirmed mark. It counts only once this OSD has the maps
+        // that came with it, since those may say that it is no longer the primary.
         let Core { history, auth, config, maps, shared, .. } = &mut self.core;
         if maps.epoch() >= maps.heard_of {
             shared.marks.confirmed = history.confirmed_mark.unwrap_or(0);
         }
+
+        // The mark stays at most one ahead of the monitors'. A restored store could otherwise count
+        // up to their number before they have shown it that it is behind.
         history.has_written |= history.record.mark < shared.marks.wanted;
         if history.has_written && history.confirmed_mark == Some(history.record.mark) {
-            (history.has_written, history.record.mark) =
-                (false, history.record.mark.saturating_add(1));
+            history.has_written = false;
+            history.record.mark = history.record.mark.saturating_add(1);
         }
         shared.marks.own = history.record.mark;
+
         if history.record != history.submitted {
             let issues = auth.as_ref().map(|auth| &auth.first_issues);
             let first = issues.and_then(|issues| issues.get(&EntityName::Osd(config.id)));

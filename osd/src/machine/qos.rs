@@ -1,24 +1,23 @@
 //! Connects QoS to the PGs, the configuration and the other OSDs.
+//!
+//! An [`Exchange`] travels on the control lane. Behind the data that it throttles, a booking would
+//! arrive late exactly when the limit matters.
 
 use super::Osd;
 use crate::OsdEffect;
 use crate::qos::Exchange;
 use nacre_admin::qos::Limit;
-use nacre_history::attach;
 use nacre_maps::ConfigMap;
 use nacre_store::ObjectStore;
 use nacre_types::{EntityName, Instant, OsdId, Outbox};
 use nacre_wire::Address;
-use nacre_wire::messages::Pong;
-
-/// The released list of messages cannot grow, so an [`Exchange`] is the payload of a `Pong` that
-/// names this as its sender. Like a heartbeat, it then overtakes data.
-pub(super) const CARRIER: u32 = u32::MAX;
 
 impl<S: ObjectStore> super::Core<S> {
     pub(super) fn configure_qos(&mut self, config: &ConfigMap) {
         let qos = &mut self.shared.qos;
         qos.shares.configure(config, &EntityName::Osd(self.config.id));
+
+        // These requests have waited for a rate that has changed, so their PGs admit them again.
         for key in qos.limits.configure(self.last_step, Limit::all(config)) {
             qos.finish(self.last_step, key);
             self.requests.kick.insert(key.0);
@@ -35,13 +34,15 @@ impl<S: ObjectStore> Osd<S> {
 
     /// Starts the requests whose turn has come, and books credit. Returns whether it did anything.
     pub(super) fn run_qos(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) -> bool {
-        let (me, mut has_worked) = (self.core.config.id, false);
+        let me = self.core.config.id;
+        let mut has_worked = false;
         loop {
             let (qos, map) = (&mut self.core.shared.qos, self.core.maps.current());
             if let Some((pg, id)) = qos.next_ready(now) {
                 self.with_pg(now, out, pg, |pg, ctx| pg.resume(ctx, id));
             } else if let Some((to, booking)) = qos.limits.next_booking(now, me, map) {
                 if to == me {
+                    // This OSD coordinates the account, so it handles the booking and its reply.
                     let reply = qos.limits.receive(now, me, &booking);
                     reply.and_then(|reply| qos.limits.receive(now, me, &reply));
                 } else if let Some(address) = map.address(to) {
@@ -71,7 +72,7 @@ impl<S: ObjectStore> Osd<S> {
     }
 
     fn send_exchange(&self, to: Address, message: &Exchange, out: &mut Outbox<OsdEffect>) {
-        let carrier = self.core.packet(Pong { from: CARRIER, ..Pong::default() });
-        out.push(OsdEffect::Send { to, packet: attach(carrier, message) });
+        let packet = nacre_extension::packet(self.core.maps.epoch(), message.clone());
+        out.push(OsdEffect::Send { to, packet });
     }
 }

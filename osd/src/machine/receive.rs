@@ -7,9 +7,10 @@ use super::client::Asked;
 use super::dispatch::interval_of;
 use crate::OsdEffect;
 use crate::log::{Info, decode_version};
+use crate::pg::shared::ShardPacket;
 use crate::pg::{Pg, PgContext, State};
-use crate::replication::lease::Served;
-use nacre_history::{Heads, attached};
+use nacre_extension::{Error as ExtensionError, Extension, Extensions, Served};
+use nacre_history::{Heads, Report};
 use nacre_store::ObjectStore;
 use nacre_types::{EntityKind, EntityName, Epoch, Instant, OsdId, Outbox, PgId, mutant};
 use nacre_wire::messages::{LogLevel, PgNotify, Ping, Pong, Refused};
@@ -34,17 +35,22 @@ impl<S: ObjectStore> Osd<S> {
         if let Some(why) = self.core.maps.current().refuses_level(&from.entity, packet.level) {
             return self.refuse(&from, packet, &why, out);
         }
+        let (sender, me) = (from.entity.kind(), EntityKind::Osd);
+        let mut extensions =
+            match nacre_extension::receive(&packet.message, &packet.data, sender, me) {
+                Ok(extensions) => extensions,
+                Err(error) => return self.refuse_extension(&from, packet, &error, out),
+            };
         let is_mon = matches!(from.entity, EntityName::Mon(_));
         // A monitor collects metrics over another connection than that of the subscription.
         if is_mon && !matches!(packet.message, Message::PgAdmin(_)) {
             self.core.mon_session = Some(from.session);
             self.core.mon_heard = now;
         }
-        if let (EntityName::Osd(osd), Message::Ping(_) | Message::Maps(_)) =
-            (&from.entity, &packet.message)
-            && let Some(report) = attached(&packet.data)
+        if let EntityName::Osd(osd) = from.entity
+            && let Some(report) = extensions.get::<Report>()
         {
-            self.on_peer_report(now, *osd, &report, out);
+            self.on_peer_report(now, osd, report, out);
         }
         let ours = self.core.maps.epoch();
         if packet.epoch > ours {
@@ -66,19 +72,65 @@ impl<S: ObjectStore> Osd<S> {
         } else if packet.epoch < ours && packet.epoch > Epoch::ZERO && !is_mon {
             self.push_maps(&from, packet.epoch, out);
         }
+        if let Some(message) = extensions.take_message() {
+            let packet = std::mem::replace(packet, Packet::placeholder());
+            return self.on_extension(now, from, (packet, message), out);
+        }
         match packet.message {
             Message::OsdOp(_) => self.on_osd_op(now, from, packet, out),
             Message::RepOpReply(_) | Message::Lease(_) | Message::LeaseAck(_) => {
-                self.on_pgs_message(now, from, packet, out);
+                self.on_pgs_message(now, from, (packet, &extensions), out);
             }
-            _ => self.on_other(now, from, std::mem::replace(packet, Packet::placeholder()), out),
+            _ => {
+                let packet = std::mem::replace(packet, Packet::placeholder());
+                self.on_other(now, from, (packet, &extensions), out);
+            }
         }
     }
 
+    /// A packet whose message is an extension.
+    fn on_extension(
+        &mut self,
+        now: Instant,
+        from: Peer,
+        (packet, message): (Packet, Extension),
+        out: &mut Outbox<OsdEffect>,
+    ) {
+        match (message, &from.entity, packet.pg) {
+            (Extension::Exchange(exchange), &EntityName::Osd(osd), _) => {
+                self.on_exchange(now, (osd, Address::Session(from.session)), &exchange, out);
+            }
+            (Extension::ShardMessage(message), &EntityName::Osd(osd), Some(pg)) => {
+                if self.is_early(&packet) {
+                    self.hold(now, from, packet, out);
+                } else if self.core.phase != Phase::Stopped {
+                    let Packet { epoch, data, .. } = packet;
+                    self.on_shard_packet(now, osd, ShardPacket { pg, epoch, message, data }, out);
+                }
+            }
+            (other, ..) => {
+                let error = ExtensionError::Unhandled { kind: other.kind() };
+                self.refuse_extension(&from, &packet, &error, out);
+            }
+        }
+    }
+
+    /// Whether a packet about a PG has to wait for its map, or for this OSD's boot.
+    fn is_early(&self, packet: &Packet) -> bool {
+        packet.epoch > self.core.maps.epoch()
+            || matches!(self.core.phase, Phase::Starting | Phase::Booting)
+    }
+
     /// A packet that has been let in, and is moved on.
-    fn on_other(&mut self, now: Instant, from: Peer, packet: Packet, out: &mut Outbox<OsdEffect>) {
+    fn on_other(
+        &mut self,
+        now: Instant,
+        from: Peer,
+        (packet, extensions): (Packet, &Extensions),
+        out: &mut Outbox<OsdEffect>,
+    ) {
         match packet.message {
-            Message::Maps(maps) => self.on_maps(now, &from, (maps, attached(&packet.data)), out),
+            Message::Maps(maps) => self.on_maps(now, &from, (maps, extensions.get().cloned()), out),
             Message::MapRequest(request) => {
                 let packet =
                     self.core.packet(self.core.maps.share(Epoch(request.after), request.full));
@@ -88,16 +140,6 @@ impl<S: ObjectStore> Osd<S> {
             Message::Ping(ping) => self.on_ping(&from, &ping, out),
             Message::Pong(pong) => {
                 let EntityName::Osd(osd) = from.entity else { return };
-                if pong.from == super::qos::CARRIER
-                    && let Some(message) = attached(&packet.data)
-                {
-                    return self.on_exchange(
-                        now,
-                        (osd, Address::Session(from.session)),
-                        &message,
-                        out,
-                    );
-                }
                 if osd.0 != pong.from {
                     return;
                 }
@@ -117,7 +159,11 @@ impl<S: ObjectStore> Osd<S> {
                 );
                 self.core.log(out, LogLevel::Warning, text);
             }
-            Message::CommandReply(reply) => self.on_command_reply(now, reply, out),
+            Message::CommandReply(_) => {
+                if let Some(rejoin) = extensions.get().cloned() {
+                    self.on_rejoin(now, rejoin, out);
+                }
+            }
             Message::OsdOpReply(_) | Message::WatchEvent(_) => {}
             _ => {
                 let EntityName::Osd(osd) = from.entity else { return };
@@ -128,7 +174,9 @@ impl<S: ObjectStore> Osd<S> {
 
     /// The door: nothing of a packet is looked at or kept before this.
     fn let_in(&self, from: &EntityName, message: &Message) -> Result<(), &'static str> {
-        if !message.may_come(from.kind(), EntityKind::Osd) && !mutant!(MapsBelieved) {
+        if !nacre_extension::may_come(message, from.kind(), EntityKind::Osd)
+            && !mutant!(MapsBelieved)
+        {
             return Err("this sender may not send that to an OSD");
         }
         match &self.core.auth {
@@ -156,6 +204,17 @@ impl<S: ObjectStore> Osd<S> {
             kind: packet.message.kind().into(),
         };
         let packet = self.core.packet(message).request(packet.request);
+        out.push(OsdEffect::Send { to: Address::Session(from.session), packet });
+    }
+
+    fn refuse_extension(
+        &self,
+        from: &Peer,
+        packet: &Packet,
+        error: &ExtensionError,
+        out: &mut Outbox<OsdEffect>,
+    ) {
+        let packet = self.core.packet(error.refusal(&packet.message)).request(packet.request);
         out.push(OsdEffect::Send { to: Address::Session(from.session), packet });
     }
 
@@ -215,16 +274,11 @@ impl<S: ObjectStore> Osd<S> {
         out: &mut Outbox<OsdEffect>,
     ) {
         let (Some(id), Some(interval)) = (packet.pg, interval_of(&packet.message)) else { return };
-        if packet.epoch > self.core.maps.epoch()
-            || matches!(self.core.phase, Phase::Starting | Phase::Booting)
-        {
+        if self.is_early(&packet) {
             return self.hold(now, from, packet, out);
         }
         if self.core.phase == Phase::Stopped {
             return;
-        }
-        if interval == Epoch::ZERO && matches!(packet.message, Message::RepOp(_)) {
-            return self.on_shard_packet(now, osd, packet, out);
         }
         let lasts =
             self.core.maps.interval_lasts(id, packet.epoch).filter(|_| !is_echo(&packet.message));
@@ -266,13 +320,11 @@ impl<S: ObjectStore> Osd<S> {
         &mut self,
         now: Instant,
         from: Peer,
-        packet: &Packet,
+        (packet, extensions): (&Packet, &Extensions),
         out: &mut Outbox<OsdEffect>,
     ) {
         let EntityName::Osd(osd) = from.entity else { return };
-        if packet.epoch > self.core.maps.epoch()
-            || matches!(self.core.phase, Phase::Starting | Phase::Booting)
-        {
+        if self.is_early(packet) {
             return self.hold(now, from, packet.clone(), out);
         }
         let mut on_pg = |pg: u64, interval: u64, act: &dyn Fn(&mut Pg, &mut PgContext<'_>)| {
@@ -297,7 +349,7 @@ impl<S: ObjectStore> Osd<S> {
             }
             Message::Lease(lease) => {
                 let duration = Duration::from_nanos(lease.duration_ns);
-                let served: Served = attached(&packet.data).unwrap_or_default();
+                let served: Served = extensions.get().cloned().unwrap_or_default();
                 for of in &lease.pgs {
                     on_pg(of.pg, of.interval, &|pg, ctx| {
                         pg.count_served(&served);
@@ -307,8 +359,7 @@ impl<S: ObjectStore> Osd<S> {
                 }
             }
             Message::LeaseAck(ack) => {
-                let empty = || packet.data.is_empty().then(Heads::default);
-                let Some(heads) = attached(&packet.data).or_else(empty) else { return };
+                let heads: Heads = extensions.get().cloned().unwrap_or_default();
                 for of in &ack.pgs {
                     on_pg(of.pg, of.interval, &|pg, ctx| {
                         let version = decode_version(heads.pgs.get(&of.pg).copied());

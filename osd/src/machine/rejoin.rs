@@ -2,7 +2,9 @@
 //! chosen, and leaves it if not.
 //!
 //! ```text
-//! discarded --> asks which PGs to keep --> deletes the others --> drops its osdmaps --> boots as new
+//! Member --(notice: discarded)--> Asking --(Rejoin: the PGs to keep)--> Deleting
+//!   ^                                                                      |
+//!   +-------(the others are gone: drops its osdmaps, boots as new)---------+
 //! ```
 //!
 //! Only the last step changes its anchor, so after a crash it starts over.
@@ -11,35 +13,72 @@ use super::Osd;
 use super::maps_keeper::MapsKeeper;
 use crate::OsdEffect;
 use crate::pg::State;
-use nacre_history::{OFFER, Offer, REJOIN, Rejoin};
+use nacre_extension::{Embedded, RejoinRequest};
+use nacre_history::{Anchor, Offer, Rejoin};
 use nacre_store::{OSD_META, ObjectStore};
 use nacre_types::{Instant, Outbox, PgId, reached};
-use nacre_wire::messages::{Command, CommandReply, LogLevel};
+use nacre_wire::messages::{Command, LogLevel};
 use nacre_wire::{Address, Transaction};
-use prost::Message as _;
 
 /// An offer's incrementals leave room in a command for the osdmap and the copy of the state.
 const INCREMENTALS_BYTES_MAX: usize = 1 << 20;
 
-impl<S: ObjectStore> Osd<S> {
-    pub(super) fn discard_history(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
-        if !std::mem::replace(&mut self.core.history.is_discarded, true) {
-            let text = "an operator has chosen another history: this OSD is rebuilt from that";
-            self.core.log(out, LogLevel::Warning, text);
-            self.leave_intervals(now, out);
+#[derive(Debug, Default)]
+pub(super) enum RejoinStage {
+    /// No choice has gone against this OSD's history.
+    #[default]
+    Member,
+    /// It serves nothing, and asks the monitors which PGs it may keep.
+    Asking,
+    /// It deletes what the chosen history has its own copies of.
+    Deleting(Rejoin),
+}
+
+impl RejoinStage {
+    pub fn is_discarded(&self) -> bool {
+        !matches!(self, RejoinStage::Member)
+    }
+
+    /// The shard pools whose shards are being deleted.
+    pub fn foreign_shard_pools(&self) -> &[u32] {
+        match self {
+            RejoinStage::Deleting(rejoin) => &rejoin.foreign_shard_pools,
+            RejoinStage::Member | RejoinStage::Asking => &[],
         }
     }
 
-    pub(super) fn on_command_reply(
-        &mut self,
-        now: Instant,
-        reply: CommandReply,
-        out: &mut Outbox<OsdEffect>,
-    ) {
-        let history = &self.core.history;
-        let is_awaited = history.is_discarded && history.rejoin.is_none() && reply.code == 0;
-        let rejoin = Rejoin::decode(reply.output).ok().filter(|it| it.anchor.is_some());
-        let Some(rejoin) = rejoin.filter(|_| is_awaited) else { return };
+    /// No stage may be skipped: a PG of the discarded history would then peer with the chosen one,
+    /// where equal versions name other writes.
+    fn advance(&mut self, next: RejoinStage) {
+        use RejoinStage::{Asking, Deleting, Member};
+        let is_legal = matches!(
+            (&*self, &next),
+            (Member, Asking) | (Asking, Deleting(_)) | (Deleting(_), Member)
+        );
+        assert!(is_legal, "an OSD cannot go from {self:?} to {next:?}");
+        *self = next;
+    }
+}
+
+impl<S: ObjectStore> Osd<S> {
+    /// Monitors repeat their notice, so this is called in every stage.
+    pub(super) fn discard_history(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        if self.core.history.rejoin.is_discarded() {
+            return;
+        }
+        self.core.history.rejoin.advance(RejoinStage::Asking);
+
+        let text = "an operator has chosen another history: this OSD is rebuilt from that";
+        self.core.log(out, LogLevel::Warning, text);
+        self.leave_intervals(now, out);
+    }
+
+    pub(super) fn on_rejoin(&mut self, now: Instant, rejoin: Rejoin, out: &mut Outbox<OsdEffect>) {
+        // The request is repeated, so further replies follow. They must delete nothing.
+        if !matches!(self.core.history.rejoin, RejoinStage::Asking) {
+            return;
+        }
+
         let dropped = self.pgs.keys().filter(|id| !rejoin.keep.contains(&id.as_u64()));
         for id in dropped.copied().collect::<Vec<PgId>>() {
             self.with_pg(now, out, id, |pg, ctx| {
@@ -48,39 +87,74 @@ impl<S: ObjectStore> Osd<S> {
                 }
             });
         }
-        self.core.history.rejoin = Some(rejoin);
+        self.core.history.rejoin.advance(RejoinStage::Deleting(rejoin));
     }
 
+    /// Does what is due in the present stage.
     pub(super) fn follow_choice(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
         let is_swept = self.sweep_discarded_shards();
-        let (history, pgs) = (&mut self.core.history, &self.pgs);
-        let is_done =
-            |_: &mut Rejoin| is_swept && pgs.values().all(|pg| *pg.state() != State::Removing);
-        if let Some(rejoin) = history.rejoin.take_if(is_done) {
-            reached(if pgs.is_empty() { "osd: rejoins empty" } else { "osd: rejoins with PGs" });
-            (history.record.anchor, history.is_discarded) = (rejoin.anchor, false);
-            let mut t = Transaction::new(OSD_META);
-            self.core.maps = MapsKeeper::cleared(&self.core.config.fsid, &mut t);
-            self.core.pushed.clear();
-            self.core.requests.doubtful.clear();
-            self.core.requests.up_thru = None;
-            self.become_new(t);
-            return self.subscribe(now, out);
+        let history = &self.core.history;
+        if let RejoinStage::Deleting(rejoin) = &history.rejoin
+            && is_swept
+            && self.pgs.values().all(|pg| *pg.state() != State::Removing)
+        {
+            return self.join_chosen_history(now, rejoin.anchor.clone(), out);
         }
-        let asks = history.is_discarded && history.rejoin.is_none();
-        if !(asks || history.wants_offer) || now < history.next_command {
+
+        if now < history.next_command {
             return;
         }
-        history.next_command = now + self.core.config.tunables.resend_interval;
-        let (core, osdmap) = (&self.core, self.core.maps.current().encode());
-        let mut offer = Offer { report: core.report(), osdmap, ..Offer::default() };
-        if !asks {
-            offer.incrementals = core.maps.last_incrementals(INCREMENTALS_BYTES_MAX);
-            offer.state_copy =
-                core.history.read_copy.as_ref().map(|read| read()).unwrap_or_default();
+        if matches!(history.rejoin, RejoinStage::Asking) {
+            self.send_command(now, &RejoinRequest(self.bare_offer()), out);
+        } else if history.wants_offer {
+            let offer = Offer {
+                incrementals: self.core.maps.last_incrementals(INCREMENTALS_BYTES_MAX),
+                state_copy: history.read_copy.as_ref().map(|read| read()).unwrap_or_default(),
+                ..self.bare_offer()
+            };
+            self.send_command(now, &offer, out);
         }
-        let json = if asks { REJOIN } else { OFFER }.into();
-        let packet = core.packet(Command { json, input: offer.encode_to_vec().into() });
-        out.push(OsdEffect::Send { to: Address::AnyMon, packet });
+    }
+
+    fn join_chosen_history(
+        &mut self,
+        now: Instant,
+        anchor: Option<Anchor>,
+        out: &mut Outbox<OsdEffect>,
+    ) {
+        reached(if self.pgs.is_empty() { "osd: rejoins empty" } else { "osd: rejoins with PGs" });
+        assert!(anchor.is_some(), "without an anchor, the OSD would stop checking histories");
+        self.core.history.rejoin.advance(RejoinStage::Member);
+
+        // One transaction has the new anchor and drops the osdmaps. Apart, a crash could leave maps
+        // of the discarded history under an anchor of the chosen one.
+        let mut t = Transaction::new(OSD_META);
+        self.core.history.record.anchor = anchor;
+        self.core.maps = MapsKeeper::cleared(&self.core.config.fsid, &mut t);
+        self.core.pushed.clear();
+        self.core.requests.doubtful.clear();
+        self.core.requests.up_thru = None;
+        self.become_new(t);
+
+        self.subscribe(now, out);
+    }
+
+    fn bare_offer(&self) -> Offer {
+        let osdmap = self.core.maps.current().encode();
+        Offer { report: self.core.report(), osdmap, ..Offer::default() }
+    }
+
+    fn send_command(
+        &mut self,
+        now: Instant,
+        request: &impl Embedded<Part = Command>,
+        out: &mut Outbox<OsdEffect>,
+    ) {
+        self.core.history.next_command = now + self.core.config.tunables.resend_interval;
+        let mut command = Command::default();
+        request.embed(&mut command);
+
+        // It goes without the usual report, for which a monitor of another history would refuse it.
+        out.push(OsdEffect::Send { to: Address::AnyMon, packet: self.core.packet(command) });
     }
 }

@@ -5,8 +5,8 @@ use super::Osd;
 use super::boot::Phase;
 use crate::OsdEffect;
 use crate::log::encode_version;
-use crate::replication::lease::Served;
-use nacre_history::{Heads, attach};
+use nacre_extension::{Served, attach};
+use nacre_history::Heads;
 use nacre_store::ObjectStore;
 use nacre_types::wording::Phrase;
 use nacre_types::{EVersion, EntityName, Epoch, Feature, Instant, OsdId, Outbox, PgId};
@@ -15,7 +15,6 @@ use nacre_wire::messages::{
     Ping, RepAck, RepOpReply,
 };
 use nacre_wire::{Address, Data};
-use prost::Message as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -329,10 +328,9 @@ impl<S: ObjectStore> Osd<S> {
         }
         self.report_shards(now, &mut stats, out);
         let mut packet = self.core.with_report(self.core.packet(stats));
-        if !packet.data.is_empty() {
-            let (reach, shards) = (self.core.reach.encode_to_vec(), shards.encode_to_vec());
-            let all = [&packet.data.bytes[..], &reach, &shards].concat();
-            packet = packet.with(Data::plain(all.into()));
+        // Only monitors of level 3 send anchors, and only they read the other fields.
+        if self.core.history.has_anchor() {
+            packet = attach(attach(packet, &self.core.reach), &shards);
         }
         out.push(OsdEffect::Send { to: Address::AnyMon, packet });
     }

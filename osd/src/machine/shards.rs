@@ -1,18 +1,27 @@
 //! The holder's side of erasure coding: stores, reads, lists and deletes shards for their primary.
+//!
+//! A holder keeps no state for a call. It does not know which shards are in use, so it obeys only
+//! the PG's present primary, and only within that PG. Every request may be repeated.
+//!
+//! ```text
+//! request --> from the present primary? --> within the limits? --> store --> reply
+//!                   | no: TryAgain              | no: TryAgain, NoSpace
+//! ```
 
 use super::Osd;
 use super::boot::Phase;
 use crate::OsdEffect;
 use crate::objects::stripes::key_at;
+use crate::pg::shared::ShardPacket;
 use crate::token::{Purpose, ShardCall};
 use nacre_erasure::digest;
-use nacre_erasure::messages::{Body, Label, List, Listed, Put, Read, Reply, ShardMessage};
+use nacre_erasure::messages::{Body, Label, List, Listed, Put, Read, Reply};
 use nacre_store::{OSD_META, ObjectStore, StoreError};
 use nacre_types::{
     BLOCK_U64, Feature, Instant, ObjectId, OsdId, Outbox, PgId, PoolId, buggify, mutant,
 };
 use nacre_wire::messages::{LogLevel, OsdStats};
-use nacre_wire::{Data, ErrorCode, Message, ObjectName, Packet, Transaction};
+use nacre_wire::{Data, ErrorCode, ObjectName, Transaction};
 use prost::Message as _;
 
 /// The shards in one listing or deletion.
@@ -29,19 +38,20 @@ impl<S: ObjectStore> Osd<S> {
         &mut self,
         now: Instant,
         from: OsdId,
-        packet: Packet,
+        packet: ShardPacket,
         out: &mut Outbox<OsdEffect>,
     ) {
-        let (Message::RepOp(carrier), Some(pg)) = (&packet.message, packet.pg) else { return };
-        let Some((id, body)) = ShardMessage::of(carrier) else { return };
-        let (call, data) = (
-            ShardCall { primary: from, pg, id, read: None, bytes: packet.data.bytes.len() },
-            packet.data,
-        );
-        let is_current = self.core.maps.interval_lasts(pg, packet.epoch) == Some(true)
+        let ShardPacket { pg, epoch, message, data } = packet;
+        let id = message.call;
+        let call = ShardCall { primary: from, pg, id, read: None, bytes: data.bytes.len() };
+
+        // A former primary may take shards for garbage that its successor has just written.
+        let is_from_primary = self.core.maps.interval_lasts(pg, epoch) == Some(true)
             && self.map().pg(pg).and_then(|place| place.primary()) == Some(from)
             && self.core.phase == Phase::Up;
-        let served = match body {
+
+        let served = match message.body.expect("it was checked on arrival") {
+            // These two go to the primary, from any holder.
             Body::Reply(reply) => {
                 return self.with_pg(now, out, pg, |pg, ctx| {
                     pg.on_shard_reply(ctx, from, id, (reply, data));
@@ -50,32 +60,47 @@ impl<S: ObjectStore> Osd<S> {
             Body::Stray(()) => {
                 return self.with_pg(now, out, pg, |pg, ctx| pg.on_stray_shards(ctx, from));
             }
-            _ if !is_current => Err(ErrorCode::TryAgain),
+
+            _ if !is_from_primary => Err(ErrorCode::TryAgain),
             Body::Confirm(asked) => {
                 let reply = self.pg(pg).and_then(|pg| pg.confirm_deletion(self.store(), &asked));
                 reply.map(Some).ok_or(ErrorCode::TryAgain)
             }
             Body::Read(_) if self.core.shard_reads >= READS_MAX => Err(ErrorCode::TryAgain),
             Body::Read(read) => self.read_shard(&call, &read),
-            Body::List(list) => self.list_shards(&list),
+            Body::List(list) => self.list_shards(pg, &list),
+
+            // The rest changes the store. During a halt, the other history may need it as it is.
             _ if self.core.history.is_halted => Err(ErrorCode::TryAgain),
-            Body::Put(_) if self.core.shard_bytes >= UNCOMMITTED_BYTES_MAX => {
-                Err(ErrorCode::TryAgain)
-            }
-            Body::Put(put) => {
-                let ctx = self.core.ctx(now, out);
-                let is_full = ctx.shared.fullness.own(ctx.store.usage())
-                    >= ctx.map.ratios().full_permille
-                    || put.is_repair && ctx.is_backfill_full(true)
-                    || ctx.lacks_room(data.bytes.len() as u64);
-                if is_full { Err(ErrorCode::NoSpace) } else { self.put_shard(&call, put, data) }
-            }
+            Body::Put(put) => self
+                .admit_put(now, &put, data.bytes.len(), out)
+                .and_then(|()| self.put_shard(&call, put, data)),
             Body::Delete(delete) => self.delete_shards(&call, &delete.shards),
         };
+
         let refusal = |code| Some(Reply { code: code as i32, ..Reply::default() });
         if let Some(reply) = served.unwrap_or_else(refusal) {
             self.reply_to_primary(now, &call, (reply, Data::default()), out);
         }
+    }
+
+    fn admit_put(
+        &mut self,
+        now: Instant,
+        put: &Put,
+        bytes: usize,
+        out: &mut Outbox<OsdEffect>,
+    ) -> Result<(), ErrorCode> {
+        if self.core.shard_bytes >= UNCOMMITTED_BYTES_MAX {
+            return Err(ErrorCode::TryAgain);
+        }
+
+        // Repairs stop earlier, so that they leave the last space to clients' writes.
+        let ctx = self.core.ctx(now, out);
+        let is_full = ctx.shared.fullness.own(ctx.store.usage()) >= ctx.map.ratios().full_permille
+            || put.is_repair && ctx.is_backfill_full(true)
+            || ctx.lacks_room(bytes as u64);
+        if is_full { Err(ErrorCode::NoSpace) } else { Ok(()) }
     }
 
     pub(super) fn reply_to_primary(
@@ -115,6 +140,8 @@ impl<S: ObjectStore> Osd<S> {
         if data.bytes.len() as u64 > nacre_erasure::WINDOW_BYTES || data.verify(0).is_err() {
             return Err(ErrorCode::InvalidArgument);
         }
+
+        // A shard is never overwritten, because a committed stripe map may name the one that is here.
         let label =
             Label { digest: digest(&data.crcs), data_crcs: put.data_crcs, is_damaged: false };
         let mut t = Transaction::new(OSD_META);
@@ -141,7 +168,15 @@ impl<S: ObjectStore> Osd<S> {
         Ok(None)
     }
 
-    fn list_shards(&self, list: &List) -> Served {
+    fn list_shards(&self, pg: PgId, list: &List) -> Served {
+        // The store lists any range, with the object names of other pools and tenants.
+        let own = self.map().shard_pg(pg).ok_or(ErrorCode::TryAgain)?;
+        let pg_num = self.map().pool(pg.pool).ok_or(ErrorCode::TryAgain)?.pg_num;
+        let (first, end) = ObjectId::pg_key_range(own, pg_num);
+        if !(first <= list.after && list.after <= list.end && list.end <= end) {
+            return Err(ErrorCode::InvalidArgument);
+        }
+
         let most = if buggify("erasure: small listing") { 3 } else { BATCH_MAX };
         let shards = self.core.store.list(&list.after, false, &list.end, most);
         let listed = Vec::from_iter(shards.map_err(|_| ErrorCode::Io)?.iter().map(|shard| {
@@ -161,6 +196,7 @@ impl<S: ObjectStore> Osd<S> {
         if !is_inside || self.label(&shard)?.is_none_or(|label| label.digest != read.digest) {
             return Err(ErrorCode::NotFound);
         }
+
         let call = ShardCall { read: Some((shard.clone(), read.is_scrub)), ..*call };
         let token = self.core.tokens.issue(Purpose::Shard(Box::new(call)));
         self.core.shard_reads += 1;
@@ -177,12 +213,14 @@ impl<S: ObjectStore> Osd<S> {
     ) {
         let Some((shard, is_scrub)) = &call.read else { return };
         self.core.shard_reads -= 1;
+
         let (code, data_crcs, data) = match (self.label(shard), result) {
             (Err(code), _) => (code, Vec::new(), Data::default()),
             (Ok(None), _) => (ErrorCode::NotFound, Vec::new(), Data::default()),
             (_, Ok(_)) if *is_scrub => (ErrorCode::Ok, Vec::new(), Data::default()),
             (Ok(Some(label)), Ok(data)) => (ErrorCode::Ok, label.data_crcs, data),
             (Ok(Some(label)), Err(error)) => {
+                // The label makes the next listing show the shard as damaged, which gets it repaired.
                 if !label.is_damaged {
                     let text = format!("PG {}: a shard is to be replaced: {error}", call.pg);
                     self.log_to_cluster(text.clone(), out);
@@ -209,7 +247,8 @@ impl<S: ObjectStore> Osd<S> {
         stats: &mut OsdStats,
         out: &mut Outbox<OsdEffect>,
     ) {
-        let (map, mut ctx) = (self.map().clone(), self.core.ctx(now, out));
+        let map = self.map().clone();
+        let mut ctx = self.core.ctx(now, out);
         for (id, pool) in map.pools().filter(|(_, pool)| pool.shards_of().is_some()) {
             for pg in (0..pool.pg_num).map(|seed| PgId::new(id, seed)) {
                 let bytes = ctx.store.allocated_bytes(pg, pool.pg_num).unwrap_or(0);
@@ -236,7 +275,7 @@ impl<S: ObjectStore> Osd<S> {
     /// Removes some shards of the pools that only a discarded history has, and returns whether none
     /// is left. The chosen history may give their IDs to other pools.
     pub(super) fn sweep_discarded_shards(&mut self) -> bool {
-        let pools = self.core.history.rejoin.iter().flat_map(|it| &it.foreign_shard_pools);
+        let pools = self.core.history.rejoin.foreign_shard_pools().iter();
         for pool in Vec::from_iter(pools.copied().map(PoolId)) {
             let (first, end) = (key_at(pool, 0), key_at(pool, 1 << 32));
             let Ok(found) = self.core.store.list(&first, true, &end, BATCH_MAX) else {
@@ -252,10 +291,13 @@ impl<S: ObjectStore> Osd<S> {
     /// Removes some shards of a pool that is gone by a monitor's own word. Its commit calls this
     /// again.
     pub(super) fn sweep_shards(&mut self) {
-        let (map, batch) = (self.map().clone(), self.core.config.tunables.remove_objects_batch);
+        let map = self.map().clone();
+        let batch = self.core.config.tunables.remove_objects_batch;
         if self.core.is_sweeping || !map.has(Feature::ErasureCoding) {
             return;
         }
+
+        // Each ID that no pool has any more may have left shards. Other objects go with their PG.
         let mut next = PoolId(1);
         while let Some(gap) =
             (next.0..=map.last_pool().0).find(|&id| map.pool(PoolId(id)).is_none())
@@ -268,6 +310,8 @@ impl<S: ObjectStore> Osd<S> {
             found.retain(|it| {
                 it.pool == pool && map.pool(pool).is_none() && matches!(self.label(it), Ok(Some(_)))
             });
+
+            // A peer's map may be forged, so a monitor has to confirm that the pool is gone.
             if !found.is_empty() && self.core.maps.gone.contains(&pool) {
                 return self.sweep(&found);
             }

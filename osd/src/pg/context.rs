@@ -1,7 +1,7 @@
 //! What a PG sees of the world during one step, and how it acts on it: time, the map, the store,
 //! the outbox.
 
-use super::shared::OsdShared;
+use super::shared::{OsdShared, ShardPacket};
 use crate::stages::StageLog;
 use crate::token::{PgPurpose, Purpose, Tokens};
 use crate::{OsdConfig, OsdEffect};
@@ -156,11 +156,12 @@ impl PgContext<'_> {
         call: u64,
         (body, data): (Body, nacre_wire::Data),
     ) {
-        let packet = self.packet(ShardMessage::wrap(call, body)).on(pg).with(data);
+        let epoch = self.epoch();
+        let message = ShardMessage { call, body: Some(body) };
         if to == self.me() {
-            self.shared.own_packets.push(packet)
+            self.shared.own_packets.push(ShardPacket { pg, epoch, message, data })
         } else {
-            self.send_osd(to, packet)
+            self.send_osd(to, nacre_extension::packet(epoch, message).on(pg).with(data))
         }
     }
 

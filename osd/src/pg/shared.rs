@@ -13,10 +13,21 @@ pub use throttle::Throttle;
 
 use crate::Tunables;
 use crate::perf::PerfCounters;
+use nacre_erasure::messages::ShardMessage;
 use nacre_types::{Epoch, Instant, OsdId, PgId, Shares, mutant};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
+
+/// A message about shards, with what its packet says.
+#[derive(Debug)]
+pub(crate) struct ShardPacket {
+    pub pg: PgId,
+    /// The epoch of the sender's osdmap.
+    pub epoch: Epoch,
+    pub message: ShardMessage,
+    pub data: nacre_wire::Data,
+}
 
 /// How long a remote slot is kept without a renewal.
 const REMOTE_SLOT_LIFE: Duration = Duration::from_secs(30);
@@ -48,7 +59,7 @@ pub struct OsdShared {
     pub(crate) qos: crate::qos::Qos,
     pub(crate) jobs: job_places::JobPlaces,
     /// The messages about shards that this OSD has sent to itself.
-    pub(crate) own_packets: Vec<nacre_wire::Packet>,
+    pub(crate) own_packets: Vec<ShardPacket>,
     /// The cluster's history is in doubt, so no shard may be replaced or deleted.
     pub(crate) is_halted: bool,
     pub(crate) marks: Marks,

@@ -30,6 +30,7 @@ use super::classify::{Request, counted, scope_id};
 use super::fair_queue::{FairQueue, Position};
 use nacre_admin::qos::Limit;
 use nacre_admin::text::human_bytes;
+pub(crate) use nacre_extension::Exchange;
 use nacre_maps::OsdMap;
 use nacre_types::{Instant, OsdId, fnv1a64, mutant};
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,21 +55,6 @@ const TIME_MAX: i64 = 3600 * SECOND;
 /// A coordinator that takes longer to reply is passed over for a while.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(250);
 const PASSED_OVER_FOR: Duration = Duration::from_secs(3);
-
-/// A booking, or the reply to one. All times are nanoseconds.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Exchange {
-    #[prost(fixed64, tag = "1")]
-    account: u64,
-    #[prost(uint64, tag = "2")]
-    number: u64,
-    /// The time to book; 0 in a reply.
-    #[prost(int64, tag = "3")]
-    amount: i64,
-    /// How far beyond now the timeline is booked, as far as the sender knows.
-    #[prost(sint64, tag = "4")]
-    booked: i64,
-}
 
 /// What a request owes to one account.
 #[derive(Debug)]

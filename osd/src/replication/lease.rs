@@ -16,21 +16,13 @@
 use crate::pg::state::lease::Promise;
 use crate::pg::{Pg, PgContext, State};
 use crate::token::PgPurpose;
+use nacre_extension::Served;
 use nacre_maps::OsdMap;
 use nacre_types::{EVersion, Epoch, Instant, OsdId, mutant};
 use nacre_wire::Transaction;
 use nacre_wire::messages::PgInterval;
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// Goes with a replica's `Lease` to a primary: the reads that it has served since the last one.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Served {
-    #[prost(btree_map = "uint64, uint64", tag = "1")]
-    pub reads_by_pg: BTreeMap<u64, u64>,
-    #[prost(btree_map = "uint64, uint64", tag = "2")]
-    pub bytes_by_pg: BTreeMap<u64, u64>,
-}
 
 impl Pg {
     /// Asks all other acting members for another lease. All PGs of an OSD do so at the same

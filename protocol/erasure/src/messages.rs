@@ -1,14 +1,13 @@
 //! What a primary and the holders of its shards exchange, and what it tells the monitors.
 //!
-//! The released list of messages cannot grow. A [`ShardMessage`] therefore travels as the body of a
-//! `RepOp` of interval 0, which no PG has, in a packet for the coded pool's PG.
+//! [`ShardMessage`] and [`ShardReport`] are extensions: `nacre-extension` sends and receives them.
 
 use bytes::Bytes;
 use nacre_wire::ObjectName;
-use nacre_wire::messages::RepOp;
 use prost::Message;
 use std::collections::BTreeMap;
 
+/// Its packet names the PG of the coded pool, not that of the shard pool.
 #[derive(Clone, PartialEq, Message)]
 pub struct ShardMessage {
     /// Pairs a reply with its request. Every request may be repeated.
@@ -35,20 +34,6 @@ pub enum Body {
     Stray(()),
     #[prost(message, tag = "8")]
     Confirm(Confirm),
-}
-
-impl ShardMessage {
-    pub fn wrap(call: u64, body: Body) -> RepOp {
-        let transaction = ShardMessage { call, body: Some(body) }.encode_to_vec().into();
-        RepOp { transaction, ..RepOp::default() }
-    }
-
-    /// The call and the body, if the `RepOp` carries such a message.
-    pub fn of(carrier: &RepOp) -> Option<(u64, Body)> {
-        let bytes = (carrier.interval == 0).then(|| carrier.transaction.clone())?;
-        let message = ShardMessage::decode(bytes).ok()?;
-        Some((message.call, message.body?))
-    }
 }
 
 /// Stores the packet's payload. The reply follows once that is durable.
@@ -151,7 +136,7 @@ impl Label {
     pub const ATTR: &str = "shard";
 }
 
-/// Goes with `OsdStats`, after the other attachments, with which it shares no tag.
+/// Goes with `OsdStats`. Its tags differ from those of the other fields in that payload.
 #[derive(Clone, PartialEq, Message)]
 pub struct ShardReport {
     /// By PG of a shard pool. A PG is absent while its primary does not know where all shards are.

@@ -72,7 +72,6 @@ fn golden_bytes() {
     let label = Label { digest: 1, data_crcs: vec![2], is_damaged: true };
     assert_eq!(hex(&label.encode_to_vec()), "0d010000001204020000001801");
     let read = Body::Read(Read { digest: 1, first_row: 2, rows: 3, ..Read::default() });
-    let carrier = ShardMessage::wrap(4, read.clone());
-    assert_eq!(hex(&carrier.transaction), "0904000000000000001a0b0a00150100000018022003");
-    assert_eq!(ShardMessage::of(&carrier), Some((4, read)));
+    let message = ShardMessage { call: 4, body: Some(read) };
+    assert_eq!(hex(&message.encode_to_vec()), "0904000000000000001a0b0a00150100000018022003");
 }

@@ -1,32 +1,36 @@
 //! The messages by which daemons and clients notice a store that has gone back in time.
-//! `docs/internals/history.md` describes the protocol.
+//! `docs/internals/history.md` describes the protocol, and `nacre-extension` sends and receives them.
 //!
-//! Released message types cannot gain fields without breaking their users, so these travel as the
-//! payload of messages that have none. Earlier releases ignore it.
-
-pub mod links;
+//! A restored store looks consistent to itself. So each side leaves a proof of its progress with the
+//! other, and gets it shown again later:
+//!
+//! ```text
+//!  OSD                                monitor                               client
+//!   |-- Report {mark, anchor} --------->|<------------------ Report {anchor} --|
+//!   |                                   | 1. judges the anchor: a Verdict      |
+//!   |                                   | 2. records a higher mark             |
+//!   |<- Notice {verdict, anchor, mark} -|-- Notice {verdict, anchor} --------->|
+//!   | 3. compares the mark with its own |                                      |
+//!   | 4. stores the anchor              |             4. keeps the anchor      |
+//!
+//!  The OSD has gone back                    The monitors have gone back
+//!  (3 finds a higher mark, or a peer's      (1 gives Ahead or Forked)
+//!  Report or Heads show later writes)          |
+//!      |                                       v
+//!      v                                    the leader records the peer as a witness, and halts
+//!  it boots as a new store, and its            |
+//!  copies are recovered from others            v
+//!                                           `nacre history keep` chooses one history:
+//!                                             - a chosen OSD sends it as an Offer
+//!                                             - a discarded OSD asks for a Rejoin
+//!                                             - a discarded client fences itself
+//! ```
+//!
+//! Monitors compare their own histories by [`Standing`].
 
 use bytes::Bytes;
 use nacre_wire::op::Version;
-use nacre_wire::{Data, Packet};
 use std::collections::BTreeMap;
-
-/// The command of an OSD whose history is to be kept. Its input is an [`Offer`].
-pub const OFFER: &str = r#"{"prefix":"history offer"}"#;
-/// The command of an OSD whose history was discarded. Its input is an [`Offer`] with only the report
-/// and the osdmap, and its output a [`Rejoin`].
-pub const REJOIN: &str = r#"{"prefix":"history rejoin"}"#;
-
-/// Makes `message` the packet's payload.
-pub fn attach(packet: Packet, message: &impl prost::Message) -> Packet {
-    packet.with(Data::plain(message.encode_to_vec().into()))
-}
-
-/// Reads a packet's payload. `None` if it is absent or damaged.
-pub fn attached<M: prost::Message + Default>(data: &Data) -> Option<M> {
-    let is_intact = !data.is_empty() && data.verify(0).is_ok();
-    is_intact.then(|| M::decode(&data.bytes[..]).ok()).flatten()
-}
 
 /// Names one state in the monitors' history.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -126,7 +130,7 @@ pub struct Notice {
     /// This history is known to lack changes, so its OSDs must not serve.
     #[prost(bool, tag = "4")]
     pub is_halted: bool,
-    /// The receiving OSD is to send [`OFFER`].
+    /// The receiving OSD is to send its [`Offer`].
     #[prost(bool, tag = "5")]
     pub wants_offer: bool,
     /// In the first notices of an OSD's session: the marks of all OSDs.
@@ -195,7 +199,7 @@ pub struct Heads {
     pub primary_ends: BTreeMap<u64, Version>,
 }
 
-/// An OSD's history.
+/// The history of an OSD, which it sends when an operator has chosen to keep it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Offer {
     #[prost(message, required, tag = "1")]

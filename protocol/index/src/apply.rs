@@ -62,21 +62,18 @@ pub(crate) fn encoded(answer: impl Message) -> Bytes {
     answer.encode_to_vec().into()
 }
 
-fn run_log(table: &mut Table<'_>, ask: std::result::Result<LogAsk, Invalid>) -> Result<Bytes> {
-    log::run(table, &ask.map_err(|_| Reason::Unknown)?)
-}
-
 fn run(table: &mut Table<'_>, call: &Call) -> Result<Bytes> {
     let Some(ask) = &call.ask else { return Ok(encoded(Done {})) };
     if !table.exists() && !matches!(ask, Ask::CreateRange(_) | Ask::FillRange(_)) {
         return Err(Reason::NoRange.into());
     }
+    if let Some(ask) = LogAsk::in_call(call) {
+        return log::run(table, &ask.map_err(|_| Reason::Unknown)?);
+    }
     Ok(match ask {
         Ask::CreateRange(ask) => encoded(range::create(table, ask)?),
         Ask::StatRange(_) => encoded(table.header.clone()),
         Ask::CloseRange(ask) => encoded(range::close(table, ask)?),
-        Ask::Get(ask) if ask.key.is_empty() => run_log(table, LogAsk::in_get(ask))?,
-        Ask::Amend(ask) if ask.key.is_empty() => run_log(table, LogAsk::in_amend(ask))?,
         Ask::Get(ask) => encoded(get::get(table, ask)?),
         Ask::Put(ask) => encoded(put::put(table, ask, None)?),
         Ask::Delete(ask) => encoded(delete::delete(table, ask)?),

@@ -196,8 +196,8 @@ impl Checked for LogAsk {
 
 impl Checked for Get {
     fn check(&self) -> Checks {
-        if self.key.is_empty() {
-            return LogAsk::in_get(self)?.check();
+        if let Some(ask) = LogAsk::in_get(self) {
+            return ask?.check();
         }
         key(&self.key)?;
         condition(&self.condition)
@@ -298,8 +298,8 @@ impl Checked for List {
 
 impl Checked for Amend {
     fn check(&self) -> Checks {
-        if self.key.is_empty() {
-            return LogAsk::in_amend(self)?.check();
+        if let Some(ask) = LogAsk::in_amend(self) {
+            return ask?.check();
         }
         key(&self.key)?;
         lock(&self.retention)?;

@@ -34,6 +34,7 @@ mod get;
 mod header;
 mod intents;
 mod keys;
+mod legacy;
 mod list;
 mod lock;
 mod log;

@@ -4,11 +4,6 @@ use crate::call::{AbortUpload, NULL, Put, Reason, Stored};
 use crate::put::{answer, take_intent};
 use crate::record::Version;
 use crate::table::{Result, Table};
-use bytes::Bytes;
-use prost::Message as _;
-
-/// Longer than any other invocation, so earlier releases refuse the put.
-const PREFIX: [u8; 33] = [0; 33];
 
 /// The identity of a restored, imported or replicated version. The version takes its place among
 /// the others by its order, and putting it again changes nothing.
@@ -36,15 +31,6 @@ impl Stamp {
     pub fn of(version: &Version) -> Stamp {
         let Version { order, modified_ms, null, marker, .. } = *version;
         Stamp { order, modified_ms, null, marker, ..Stamp::default() }
-    }
-
-    /// The value for [`Put::invocation`].
-    pub fn to_invocation(self) -> Bytes {
-        [&PREFIX[..], &self.encode_to_vec()].concat().into()
-    }
-
-    pub(crate) fn in_put(put: &Put) -> Option<Stamp> {
-        Stamp::decode(put.invocation.strip_prefix(&PREFIX)?).ok()
     }
 
     /// The version, if it was put before. Refuses the put if another one is in its place.

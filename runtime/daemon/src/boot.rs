@@ -9,9 +9,8 @@ use nacre_osd::{Osd, OsdEffect};
 use nacre_runtime::driver::{replace_binary_file, replace_file};
 use nacre_runtime::kv::RocksKv;
 use nacre_store::Store;
-use nacre_types::{Epoch, Feature, Instant, Outbox};
-use nacre_wire::Packet;
-use nacre_wire::messages::{HostState, Subscribe};
+use nacre_types::{Feature, Instant, Outbox};
+use nacre_wire::messages::HostState;
 use std::path::{Path, PathBuf};
 
 /// Exists from the move of a disk until its OSD has booted on the new host.
@@ -81,8 +80,7 @@ impl WatchBoot {
     }
 
     fn record_for_restores(&self) -> anyhow::Result<()> {
-        let report = self.osd.with_report(Packet::new(Epoch::ZERO, Subscribe::default())).data;
-        replace_binary_file(&self.dir.join(REPORT_FILE), &report.bytes)?;
+        replace_binary_file(&self.dir.join(REPORT_FILE), &self.osd.encoded_report())?;
         let config = self.osd.config();
         self.lineage.iter().try_for_each(|it| it.record_on_host(&config.host, &config.address))
     }

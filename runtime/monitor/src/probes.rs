@@ -4,7 +4,7 @@
 //! round connects from a new source port.
 
 use futures_util::{StreamExt as _, stream};
-use nacre_mon::Mon;
+use nacre_mon::{Embedded as _, Mon, TcpOnly};
 use nacre_runtime::messenger::{Messenger, MessengerConfig};
 use nacre_runtime::tls::Credentials;
 use nacre_types::EntityName;
@@ -52,16 +52,20 @@ impl Probes {
         );
     }
 
-    /// Addresses by daemon.
-    pub fn unreachable(&self) -> BTreeMap<String, String> {
+    /// Replaces what `host` says of daemons that cannot be reached, or only over TCP.
+    pub fn report(&self, host: &mut HostState) {
         let all = self.0.borrow();
-        let entry = |((daemon, address), failures): (&Target, &Failures)| {
-            let prefix = if failures.both < FAILURES_MAX { HostState::TCP_ONLY } else { "" };
-            (format!("{prefix}{daemon}"), address.clone())
-        };
         let mut failed = Vec::from_iter(all.iter().filter(|(_, it)| it.udp >= FAILURES_MAX));
         failed.sort_by_key(|(_, failures)| std::cmp::Reverse(failures.both));
-        failed.into_iter().take(REPORTED_MAX).map(entry).collect()
+
+        host.unreachable.clear();
+        let mut tcp_only = TcpOnly::default();
+        for ((daemon, address), failures) in failed.into_iter().take(REPORTED_MAX) {
+            let has_tcp = failures.both < FAILURES_MAX;
+            let list = if has_tcp { &mut tcp_only.0 } else { &mut host.unreachable };
+            list.insert(daemon.to_string(), address.clone());
+        }
+        tcp_only.embed(host);
     }
 
     pub async fn run(self, credentials: Credentials) {

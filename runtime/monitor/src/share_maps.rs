@@ -5,7 +5,7 @@ use crate::seal_watch::SealWatch;
 use nacre_daemon::recovery_files::save_key;
 use nacre_daemon::wrappers::{WatchHost, millis};
 use nacre_maps::Access;
-use nacre_mon::{Mon, MonEffect, MonEvent, RecoveryKey, SEAL_REPORT};
+use nacre_mon::{Embedded as _, Mon, MonEffect, MonEvent, RecoveryKey, Seal};
 use nacre_runtime::messenger::Messenger;
 use nacre_runtime::tls::{ClusterCa, MonAddress};
 use nacre_types::{EntityName, Epoch, Instant, Machine, Outbox};
@@ -54,9 +54,10 @@ impl<'a> ShareMaps<'a> {
     }
 
     fn report_unreachable(&mut self) {
-        self.mon.seen.unreachable = self.probes.unreachable();
-        let seal = self.seal.as_ref().map(|seal| (SEAL_REPORT.into(), seal.failure()));
-        self.mon.seen.unreachable.extend(seal);
+        self.probes.report(&mut self.mon.seen);
+        if let Some(seal) = &self.seal {
+            Seal { failure: seal.failure() }.embed(&mut self.mon.seen);
+        }
     }
 
     pub fn mon(&self) -> &Mon {

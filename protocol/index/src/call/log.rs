@@ -1,12 +1,7 @@
-//! The calls of the change log. They need level 3.
-//!
-//! The released [`Call`] cannot gain a variant. So these travel in a `Get` or an `Amend` without
-//! a key, which earlier releases refuse.
+//! The calls of the change log. They need level 3, and `legacy.rs` has their encoding.
 
-use super::{Amend, Call, Condition, Done, Event, EventPage, Get, Request, Stored};
-use crate::check::{Invalid, ROW_BYTES_MAX};
+use super::{Amend, Call, Done, Effect, Event, EventPage, Request, Stored};
 use bytes::Bytes;
-use prost::Message as _;
 
 /// What has happened to one version since a reader last acknowledged it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -100,12 +95,21 @@ pub struct Logged {
 }
 
 macro_rules! log_calls {
-    ($($(#[$doc:meta])* $name:ident = $tag:tt in $carrier:ident -> $answer:ident {
+    ($($(#[$doc:meta])* $name:ident = $tag:tt $effect:ident -> $answer:ident {
         $(#[prost $encoding:tt] $field:ident: $type:ty,)*
     })*) => {
+        #[doc(hidden)]
         #[derive(Clone, PartialEq, prost::Oneof)]
-        pub(crate) enum LogAsk {
+        pub enum LogAsk {
             $(#[prost(message, tag = $tag)] $name($name),)*
+        }
+
+        impl LogAsk {
+            pub(crate) fn effect(&self) -> Effect {
+                match self {
+                    $(LogAsk::$name(_) => Effect::$effect,)*
+                }
+            }
         }
 
         $($(#[$doc])*
@@ -123,7 +127,7 @@ macro_rules! log_calls {
 
         impl From<$name> for Call {
             fn from(call: $name) -> Call {
-                $carrier(LogCall { ask: Some(LogAsk::$name(call)) }.encode_to_vec().into())
+                LogAsk::$name(call).into_call()
             }
         }
 
@@ -135,50 +139,50 @@ macro_rules! log_calls {
 
 log_calls! {
     /// Reads the entries that follow this version, in the range of its key.
-    ReadLog = "1" in get -> LogPage {
+    ReadLog = "1" Reads -> LogPage {
         #[prost(bytes = "bytes", tag = "1")] key: Bytes,
         #[prost(uint64, tag = "2")] order: u64,
     }
     /// Reads the entry and the copy of one version.
-    GetLogged = "2" in get -> Logged {
+    GetLogged = "2" Reads -> Logged {
         #[prost(bytes = "bytes", tag = "1")] key: Bytes,
         #[prost(uint64, tag = "2")] order: u64,
     }
     /// Turns the log on or off in the range of a key. Refused with `Overtaken` unless the range
     /// ends at `high`, and with `NotNow` while keys move.
-    SwitchLog = "3" in amend -> Done {
+    SwitchLog = "3" Frees -> Done {
         #[prost(bytes = "bytes", tag = "1")] key: Bytes,
         #[prost(bytes = "bytes", tag = "2")] high: Bytes,
         #[prost(bool, tag = "3")] is_on: bool,
     }
     /// Adds an entry for an existing version, and forgets its copy.
-    Enqueue = "4" in amend -> Done {
+    Enqueue = "4" Frees -> Done {
         #[prost(bytes = "bytes", tag = "1")] key: Bytes,
         #[prost(uint64, tag = "2")] order: u64,
     }
     /// Records a version's copy, if one is given. Unless the version has changed again, it removes
     /// the entry, or marks it if that says `failed`.
-    Acknowledge = "5" in amend -> Done {
+    Acknowledge = "5" Frees -> Done {
         #[prost(message, required, tag = "1")] entry: LogEntry,
         #[prost(string, tag = "2")] copy: String,
     }
     /// A change that was replicated from elsewhere, and so is not logged.
-    AmendReplica = "6" in amend -> Stored {
+    AmendReplica = "6" Frees -> Stored {
         #[prost(message, required, tag = "1")] amend: Amend,
     }
     /// A change that is refused with `ConditionFailed` unless the version has this `extra`.
-    AmendIfExtra = "7" in amend -> Stored {
+    AmendIfExtra = "7" Frees -> Stored {
         #[prost(message, required, tag = "1")] amend: Amend,
         #[prost(bytes = "bytes", tag = "2")] extra: Bytes,
     }
     /// Reads the events that follow this one, in the range of its key.
-    ReadEvents = "8" in get -> EventPage {
+    ReadEvents = "8" Reads -> EventPage {
         #[prost(bytes = "bytes", tag = "1")] key: Bytes,
         #[prost(uint64, tag = "2")] sequence: u64,
     }
     /// Chooses the kinds of event that a range records, unless a later subscription has. It is
     /// refused like [`SwitchLog`].
-    RecordEvents = "9" in amend -> Done {
+    RecordEvents = "9" Frees -> Done {
         #[prost(bytes = "bytes", tag = "1")] key: Bytes,
         #[prost(bytes = "bytes", tag = "2")] high: Bytes,
         #[prost(uint32, tag = "3")] kinds: u32,
@@ -186,46 +190,7 @@ log_calls! {
     }
     /// Adds the receipts' marks to their events, and removes each that has all wanted ones. Events
     /// outside the range of the first one stay as they are.
-    SettleEvents = "10" in amend -> Done {
+    SettleEvents = "10" Frees -> Done {
         #[prost(message, repeated, tag = "1")] events: Vec<Event>,
-    }
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct LogCall {
-    #[prost(oneof = "LogAsk", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
-    ask: Option<LogAsk>,
-}
-
-fn get(call: Bytes) -> Call {
-    let condition = Some(Condition { if_match: vec![call], ..Condition::default() });
-    Get { condition, ..Get::default() }.into()
-}
-
-fn amend(call: Bytes) -> Call {
-    Amend { extra: Some(call), ..Amend::default() }.into()
-}
-
-impl LogAsk {
-    pub fn in_get(get: &Get) -> Result<LogAsk, Invalid> {
-        LogAsk::decode(get.condition.as_ref().and_then(|it| it.if_match.first()), true)
-    }
-
-    pub fn in_amend(amend: &Amend) -> Result<LogAsk, Invalid> {
-        LogAsk::decode(amend.extra.as_ref(), false)
-    }
-
-    /// The OSD checks capabilities by the carrier, so a `Get` must carry no change.
-    fn decode(call: Option<&Bytes>, reads: bool) -> Result<LogAsk, Invalid> {
-        call.filter(|call| call.len() <= ROW_BYTES_MAX)
-            .and_then(|call| LogCall::decode(call.clone()).ok()?.ask)
-            .filter(|ask| {
-                reads
-                    == matches!(
-                        ask,
-                        LogAsk::ReadLog(_) | LogAsk::GetLogged(_) | LogAsk::ReadEvents(_)
-                    )
-            })
-            .ok_or_else(|| Invalid("a key has at least one byte".into()))
     }
 }

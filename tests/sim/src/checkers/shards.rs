@@ -39,12 +39,21 @@ fn maps(osd: &SimOsd, pg: &Pg) -> Vec<(ObjectId, StripeMap)> {
     objects.into_iter().filter(|object| !pg.missing.contains(object)).map(with_map).collect()
 }
 
+/// The call and the body, if the packet is about shards.
+fn shard_message(packet: &Packet) -> Option<(u64, Body)> {
+    // Most packets name no PG, and are not worth decoding.
+    packet.pg?;
+    let osd = nacre_types::EntityKind::Osd;
+    let extensions = nacre_extension::receive(&packet.message, &packet.data, osd, osd).ok()?;
+    let ShardMessage { call, body } = extensions.get::<ShardMessage>()?.clone();
+    Some((call, body?))
+}
+
 impl<N: Node> World<N> {
     /// No replicated write names a shard before its holder has acknowledged it.
     pub(crate) fn watch_uploads(&mut self, packet: &Packet) {
-        let Message::RepOp(carrier) = &packet.message else { return };
         let Ledger { puts, unacknowledged, .. } = &mut self.shards;
-        match ShardMessage::of(carrier) {
+        match shard_message(packet) {
             Some((call, Body::Put(put))) => {
                 let id = put.shard.snap_plus_one - 1;
                 unacknowledged.extend(puts.insert(call, id).is_none().then_some(id));
@@ -53,8 +62,8 @@ impl<N: Node> World<N> {
                 unacknowledged.remove(&puts[&call]);
             }
             None if !unacknowledged.is_empty() => {
-                let mut words =
-                    carrier.transaction.array_windows().map(|it| u64::from_le_bytes(*it));
+                let Message::RepOp(write) = &packet.message else { return };
+                let mut words = write.transaction.array_windows().map(|it| u64::from_le_bytes(*it));
                 if let Some(id) = words.find(|id| unacknowledged.contains(id)) {
                     self.fail(format!("shards: a map names {id} before that is durable"));
                 }
@@ -65,10 +74,9 @@ impl<N: Node> World<N> {
 
     /// A move never leaves two shards of a stripe in one rack. Its next upload would show that.
     pub(crate) fn watch_racks(&mut self, from: NodeId, packet: &Packet) -> Option<()> {
-        let (Message::RepOp(carrier), true) = (&packet.message, self.options.racks) else {
+        let (_, Body::Put(_)) = self.options.racks.then(|| shard_message(packet))?? else {
             return None;
         };
-        let (_, Body::Put(_)) = ShardMessage::of(carrier)? else { return None };
         let sender = self.nodes.get(&from)?.node.machine()?;
         let (object, _) = maps(sender, sender.pg(packet.pg?)?).into_iter().find(|(_, map)| {
             map.stripes.iter().any(|stripe| {
@@ -82,8 +90,7 @@ impl<N: Node> World<N> {
 
     /// Peering may choose the maps of any acting member, so all of them count.
     pub(crate) fn watch_deletions(&mut self, from: NodeId, packet: &Packet) -> Option<()> {
-        let Message::RepOp(carrier) = &packet.message else { return None };
-        let (_, Body::Delete(delete)) = ShardMessage::of(carrier)? else { return None };
+        let (_, Body::Delete(delete)) = shard_message(packet)? else { return None };
         let (id, sender) = (packet.pg?, self.nodes.get(&from)?.node.machine()?);
         let interval = sender.pg(id)?.interval();
         self.shards

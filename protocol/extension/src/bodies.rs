@@ -1,0 +1,82 @@
+//! The bodies of the extensions whose subject has no crate of its own in `protocol/`.
+
+use nacre_history::{Offer, Report};
+use std::collections::BTreeMap;
+
+/// A QoS booking, or the reply to one. All times are nanoseconds.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Exchange {
+    #[prost(fixed64, tag = "1")]
+    pub account: u64,
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    /// The time to book; 0 in a reply.
+    #[prost(int64, tag = "3")]
+    pub amount: i64,
+    /// How far beyond now the timeline is booked, as far as the sender knows.
+    #[prost(sint64, tag = "4")]
+    pub booked: i64,
+}
+
+/// A monitor shows the leader the report of a peer whose history it does not share.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct RelayedReport {
+    #[prost(string, tag = "1")]
+    pub entity: String,
+    /// The entity's `AuthMap::first_issues` as the relaying monitor has it; 0 for none.
+    #[prost(uint64, tag = "2")]
+    pub first_issue: u64,
+    #[prost(message, optional, tag = "3")]
+    pub report: Option<Report>,
+}
+
+/// From a replica to its primaries: the reads that it has served since its last `Lease`.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Served {
+    #[prost(btree_map = "uint64, uint64", tag = "1")]
+    pub reads_by_pg: BTreeMap<u64, u64>,
+    #[prost(btree_map = "uint64, uint64", tag = "2")]
+    pub bytes_by_pg: BTreeMap<u64, u64>,
+}
+
+/// What an OSD that is up sees of the network. Its tags differ from those of [`Report`], with which
+/// it shares a payload.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Reach {
+    /// The sessions of clients that are not silent.
+    #[prost(uint32, tag = "100")]
+    pub clients: u32,
+    /// Some of the peers that cannot be reached over the cluster network.
+    #[prost(uint32, repeated, tag = "101")]
+    pub detours: Vec<u32>,
+}
+
+/// What is wrong with the link to a peer, from the least to the most severe.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum LinkState {
+    /// It works again, but has not held for long enough.
+    Holding,
+    Untested,
+    Cut,
+}
+
+/// By peer: the links that an OSD which asks to boot cannot vouch for. If it is empty, all tested
+/// links work. If it is absent, the OSD has tested none.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct BadLinks(pub BTreeMap<u32, LinkState>);
+
+/// By name: the addresses of the daemons that accept a monitor's connections only over TCP.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct TcpOnly(pub BTreeMap<String, String>);
+
+/// The sending monitor is sealed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Seal {
+    /// Why it cannot get its key now. Empty if it can.
+    pub failure: String,
+}
+
+/// An OSD whose history was discarded asks which PGs to keep. The offer has only the report and the
+/// osdmap, and the reply is a [`Rejoin`](nacre_history::Rejoin).
+#[derive(Clone, PartialEq, Debug)]
+pub struct RejoinRequest(pub Offer);
