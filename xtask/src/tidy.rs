@@ -1,5 +1,6 @@
 //! `cargo xtask tidy`: what the architecture forbids and the compiler allows.
 
+mod extensions;
 mod layers;
 mod levels;
 
@@ -15,6 +16,7 @@ pub const PURE: &[&str] = &[
     "crush",
     "protocol/maps",
     "protocol/erasure",
+    "protocol/extension",
     "protocol/history",
     "protocol/index",
     "protocol/wire",
@@ -65,10 +67,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("wire", &["types", "crush", "maps", "index"]),
     ("erasure", &["types", "maps", "wire"]),
     ("history", &["wire"]),
+    ("extension", &["types", "index", "wire", "history", "erasure"]),
     ("store", &["types", "wire"]),
     ("admin", &["types", "maps"]),
     ("metrics", &[]),
-    ("mon", &["types", "crush", "maps", "wire", "history", "erasure", "admin", "metrics"]),
+    (
+        "mon",
+        &["types", "crush", "maps", "wire", "history", "erasure", "extension", "admin", "metrics"],
+    ),
     (
         "osd",
         &[
@@ -79,12 +85,13 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "wire",
             "history",
             "erasure",
+            "extension",
             "reed-solomon",
             "store",
             "admin",
         ],
     ),
-    ("client", &["types", "crush", "maps", "index", "wire", "history", "admin"]),
+    ("client", &["types", "crush", "maps", "index", "wire", "history", "extension", "admin"]),
     ("mds", &["types", "maps", "wire", "admin", "client", "metrics"]),
     ("bucket", &["types", "index", "client"]),
     ("mirroring", &["types", "wire", "admin", "client"]),
@@ -122,6 +129,7 @@ pub fn check() -> anyhow::Result<Vec<String>> {
     for file in tracked_sources()? {
         shape(&file, &mut problems)?;
         levels::check(&file, &mut problems)?;
+        extensions::check(&file, &mut problems)?;
     }
     Ok(problems)
 }
