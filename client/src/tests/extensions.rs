@@ -1,11 +1,9 @@
 //! What a client, and through it a metadata server, does with extensions that it must not take.
 
-use super::fake::FSID;
+use super::fake::{FSID, Fake};
 use crate::{ClientConfig, ClientEffect, ClientEvent, Cluster};
-use nacre_crush::CrushMap;
 use nacre_extension::{Exchange, carrier};
 use nacre_history::{Notice, Verdict};
-use nacre_maps::OsdMap;
 use nacre_types::{Epoch, Instant, Level};
 use nacre_wire::messages::Maps;
 use nacre_wire::{ErrorCode, Message, Packet, Peer, SessionId, envelope};
@@ -29,7 +27,7 @@ fn deliver(client: &Cluster, from: &str, packet: Packet) -> Option<(ErrorCode, S
 }
 
 fn maps_with(verdict: Verdict) -> Packet {
-    let map = OsdMap::initial(FSID, CrushMap::default(), 1).unwrap();
+    let map = Fake::new(1).map;
     let (newest, osdmap) = (map.epoch().0, Some(map.encode()));
     let maps = Maps { fsid: FSID.into(), osdmap, newest, ..Maps::default() };
     let notice = Notice { verdict: verdict.into(), ..Notice::default() };

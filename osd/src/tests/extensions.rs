@@ -1,13 +1,15 @@
 //! What an OSD does with extensions: in both encodings, from wrong senders, and unknown ones.
 
-use crate::testing::{Cluster, MON, PG, POOL, STRANGER, object};
+use crate::pg::State;
+use crate::testing::{Cluster, FSID, MON, PG, POOL, STRANGER, object};
 use nacre_erasure::messages::{Body, List, Reply, ShardMessage};
-use nacre_extension::{Exchange, Extension, carrier, receive};
-use nacre_history::{Notice, Report};
+use nacre_extension::{Embedded as _, Exchange, Extension, attach, carrier, receive};
+use nacre_history::{Anchor, Notice, Rejoin, Report, Verdict};
 use nacre_maps::Pool;
 use nacre_types::{EntityKind, Level, ObjectId, OsdId, PgId, PoolId};
-use nacre_wire::messages::{Maps, Ping};
+use nacre_wire::messages::{CommandReply, Maps, Ping};
 use nacre_wire::{Data, ErrorCode, Message, Packet, envelope};
+use prost::Message as _;
 
 const SHARDS: PoolId = PoolId(2);
 
@@ -73,6 +75,39 @@ fn an_unknown_extension_is_refused() {
     let (code, text) = refusal(reply_to(&mut c, 1, packet));
     assert_eq!(code, ErrorCode::NotSupported);
     assert!(text.contains("extension 4999 is unknown"), "{text}");
+}
+
+#[test]
+fn an_osd_drops_its_pgs_only_after_its_history_was_discarded() {
+    let mut c = Cluster::new(3, 3, 1);
+    let epoch = c.map.epoch();
+    let anchor = |choices| Some(Anchor { position: 1, choices, ..Anchor::default() });
+    let notice = |verdict: Verdict, choices| {
+        let notice =
+            Notice { verdict: verdict.into(), anchor: anchor(choices), ..Notice::default() };
+        attach(Packet::new(epoch, Maps { fsid: FSID.into(), ..Maps::default() }), &notice)
+    };
+    let mut reply = CommandReply::default();
+    Rejoin { anchor: anchor(1), ..Rejoin::default() }.embed(&mut reply);
+    let rejoin = Packet::new(epoch, reply);
+    let has_pg =
+        |c: &Cluster| c.osds[&OsdId(0)].pg(PG).is_some_and(|pg| *pg.state() != State::Removing);
+    let shown =
+        |c: &Cluster| Report::decode(&c.osds[&OsdId(0)].encoded_report()[..]).unwrap().anchor;
+
+    c.deliver(MON, 0, notice(Verdict::Shared, 0));
+    c.deliver(MON, 0, rejoin.clone());
+    assert!(has_pg(&c));
+
+    c.deliver(MON, 0, notice(Verdict::Discarded, 1));
+    c.run_until("it asks what to keep", |c| c.delivered.contains_key("Command"));
+    assert_eq!(refusal(reply_to(&mut c, 1, rejoin.clone())).0, ErrorCode::NotPermitted);
+    assert!(has_pg(&c) && shown(&c) == anchor(0));
+
+    c.deliver(MON, 0, rejoin.clone());
+    c.deliver(MON, 0, rejoin);
+    assert!(!has_pg(&c));
+    c.run_until("it has the chosen history", |c| shown(c) == anchor(1));
 }
 
 /// The primary of `PG` asks another OSD for the keys in a PG's range.
