@@ -57,8 +57,8 @@ fn unknown_messages_and_those_for_others_are_refused() {
             assert!(text.contains("extension 2999 is unknown"), "{text}");
 
             let booking = carrier::packet(Epoch::ZERO, Exchange::default(), Level::new(4));
-            let (code, _) = deliver(&client, from, booking.unwrap()).unwrap();
-            assert_eq!(code, ErrorCode::NotPermitted);
+            let (_, text) = deliver(&client, from, booking.unwrap()).unwrap();
+            assert!(text.contains("may not send the extension Exchange"), "{text}");
         }
     }
 }

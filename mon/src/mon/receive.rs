@@ -2,7 +2,7 @@
 //! leader.
 
 use super::{Mon, Out};
-use crate::commands::{Failure, reply_of};
+use crate::commands::{COMMAND_BYTES_MAX, Failure, reply_of};
 use crate::event::MonEffect;
 use crate::leader::{Origin, Work};
 use crate::options::mon_number;
@@ -45,19 +45,23 @@ impl Mon {
         }
         let sender = from.entity.kind();
         let payload_max = match packet.message {
-            Message::OsdStats(_) => STATS_PAYLOAD_BYTES_MAX,
+            Message::OsdStats(_) if self.service.auth.contains(&from.entity) => {
+                STATS_PAYLOAD_BYTES_MAX
+            }
             _ => REPORT_BYTES_MAX,
         };
         if sender != EntityKind::Mon && packet.data.bytes.len() > payload_max {
             let text = format!("a message to a monitor has at most {payload_max} bytes of payload");
             return self.refuse(&from, &packet, ErrorCode::TooLarge, &text, out);
         }
-        let extensions = match nacre_extension::receive(
-            &packet.message,
-            &packet.data,
-            sender,
-            EntityKind::Mon,
-        ) {
+        let received = match &packet.message {
+            // `receive_command` refuses it, so its input is not worth decoding.
+            Message::Command(it) if it.json.len() + it.input.len() > COMMAND_BYTES_MAX => {
+                Ok(Extensions::default())
+            }
+            message => nacre_extension::receive(message, &packet.data, sender, EntityKind::Mon),
+        };
+        let extensions = match received {
             Ok(extensions) => extensions,
             Err(error) => return self.refuse_extension(&from, &packet, &error, out),
         };

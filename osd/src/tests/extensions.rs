@@ -45,7 +45,8 @@ fn a_booking_is_taken_in_either_encoding_and_only_from_an_osd() {
         let reply = message_of(&reply_to(&mut c, 1, packet.clone()));
         assert!(matches!(reply, Extension::Exchange(Exchange { number: 2, amount: 0, .. })));
         for from in [STRANGER, MON] {
-            assert_eq!(refusal(reply_to(&mut c, from, packet.clone())).0, ErrorCode::NotPermitted);
+            let (_, text) = refusal(reply_to(&mut c, from, packet.clone()));
+            assert!(text.contains("may not send"), "{text}");
         }
     }
 }

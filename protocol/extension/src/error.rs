@@ -32,9 +32,11 @@ pub enum Error {
 impl Error {
     /// The reply to the message that has caused it.
     pub fn refusal(&self, message: &Message) -> Refused {
-        // Peers take `NotPermitted` to be about themselves, so damage must not have that code: a
-        // client would give up its subscription, and a monitor its sessions.
+        // Peers take `NotPermitted` to be about themselves. A client gives up its subscription, so
+        // damage must not have that code. A monitor concludes that it was removed, and ends its
+        // sessions, so it never gets it.
         let code = match self {
+            Error::WrongSender { from: EntityKind::Mon, .. } => ErrorCode::NotSupported,
             Error::WrongSender { .. } => ErrorCode::NotPermitted,
             Error::Unknown { .. } | Error::Unhandled { .. } | Error::PeerTooOld { .. } => {
                 ErrorCode::NotSupported

@@ -145,10 +145,10 @@ fn read_host(host: Option<&HostState>, into: &mut Receiver) -> Result<(), Error>
     add(host.and_then(Seal::read), into)
 }
 
-/// The first call of each kind is enough to check the sender. The index runs the calls, and replies
-/// to those that are damaged.
+/// Only the first call of each kind is decoded, because the sender's capabilities are not checked
+/// yet. If that one is damaged, the index refuses it, and with it the whole request.
 fn read_index_calls(op: &OsdOp, into: &mut Receiver) -> Result<(), Error> {
-    add(index_calls(op).find_map(|call| LogAsk::in_call(call)?.ok()), into)?;
+    add(index_calls(op).find_map(LogAsk::in_call).and_then(Result::ok), into)?;
     add(index_calls(op).find_map(Stamp::in_call), into)
 }
 

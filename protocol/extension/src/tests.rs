@@ -79,7 +79,11 @@ fn each_extension_arrives_from_its_senders_and_from_no_other() {
                 }
                 Err(error) if permitted.contains(&(from, to)) => panic!("{case}: {error}"),
                 Err(error @ Error::WrongSender { .. }) => {
-                    assert_eq!(error.refusal(&packet.message).code(), ErrorCode::NotPermitted);
+                    let code = match from {
+                        EntityKind::Mon => ErrorCode::NotSupported,
+                        _ => ErrorCode::NotPermitted,
+                    };
+                    assert_eq!(error.refusal(&packet.message).code(), code);
                 }
                 // Two encodings do not say what they are. From or to others, they are something else.
                 other => {

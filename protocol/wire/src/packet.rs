@@ -251,6 +251,9 @@ impl Packet {
 
     /// Decodes a frame's message. It neither verifies the payload's checksums nor asks whether the
     /// sender may send it.
+    ///
+    /// The kinds 1000 to 4999 are extensions, known or not. They come out undecoded, as a
+    /// `MonForward` without an entity whose [`Message::name`] is `Extension`.
     pub fn from_frame(frame: Frame) -> Result<Packet, PacketError> {
         let mut packet: Packet = Packet::placeholder();
         packet.read_frame(frame).map(|()| packet)
