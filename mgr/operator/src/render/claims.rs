@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 use super::pod::{LOST_NODE_TAINTS, push};
 use super::scheduling::{add, confine, schedule, spread};
 use super::{Context, NODE_LABEL, RUN_DIR};
-use crate::resources::layout::{DeviceSet, Layout, ZONE_LABEL};
+use crate::resources::layout::{DeviceSet, ZONE_LABEL};
 use crate::resources::scheduling::{REQUIRED, Raw};
+use crate::resources::spec::Cluster;
 
 /// The file in an OSD's run directory that has the major and minor number of its claim's device.
 pub const CLAIM_DEVICE_FILE: &str = "claim-device";
@@ -54,7 +55,7 @@ fn unpin(context: &Context<'_>, daemon: &mut Value, is_portable: bool) {
 /// Moves the store of a rendered monitor onto `claim`.
 pub(crate) fn move_monitor(
     context: &Context<'_>,
-    layout: &Layout,
+    layout: &Cluster,
     daemon: &mut Value,
     claim: &str,
     zone: Option<&str>,
@@ -84,7 +85,7 @@ pub(crate) fn keep_apart(daemon: &mut Value) {
 /// Gives a rendered OSD the device of `claim`. The set may have left the spec.
 pub(crate) fn move_osd(
     context: &Context<'_>,
-    layout: &Layout,
+    layout: &Cluster,
     daemon: &mut Value,
     (claim, is_bound): (&str, bool),
     set: &DeviceSet,

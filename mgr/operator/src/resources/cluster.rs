@@ -1,4 +1,4 @@
-//! The spec of a `Cluster`.
+//! The public view of a `Cluster`'s spec, and which disks it selects.
 
 use std::collections::BTreeMap;
 

@@ -4,12 +4,10 @@ use serde_json::{Value, json};
 
 use super::companions::{Companion as _, Group};
 use super::crd::to_yaml;
-use super::parse::{normalize, parse_whole};
+use super::parse::normalize;
 use super::rook::{NO_MIRROR_DAEMON, unneeded_pool};
-use super::{
-    Api, ClusterSpec, FilesystemSpec, Invalid, Kind, ObjectStoreSpec, ObjectStoreUserSpec, Parsed,
-    PoolSpec, RBD_MIRROR, check_rbd_mirror,
-};
+use super::spec::Any;
+use super::{Api, Invalid, Kind, Parsed, RBD_MIRROR, check_rbd_mirror};
 
 /// Why manifests cannot be converted.
 #[derive(Debug, thiserror::Error)]
@@ -81,15 +79,7 @@ fn resource(object: &mut Value) -> Result<Vec<String>, Invalid> {
         Invalid::at("kind", &format!("Nacre has no equivalent of {}; remove it", object["kind"]))
     })?;
     let Parsed { spec, ignored } = normalize(Api::Rook, kind, &object["spec"])?;
-    let unused = match kind {
-        Kind::Cluster => parse_whole::<ClusterSpec>(Api::Nacre, &spec)?.parsed.ignored,
-        Kind::BlockPool => parse_whole::<PoolSpec>(Api::Nacre, &spec)?.parsed.ignored,
-        Kind::Filesystem => parse_whole::<FilesystemSpec>(Api::Nacre, &spec)?.parsed.ignored,
-        Kind::ObjectStore => parse_whole::<ObjectStoreSpec>(Api::Nacre, &spec)?.parsed.ignored,
-        Kind::ObjectStoreUser => {
-            parse_whole::<ObjectStoreUserSpec>(Api::Nacre, &spec)?.parsed.ignored
-        }
-    };
+    let unused = Any::parse(Api::Nacre, kind, &spec)?.ignored;
     let mut notes: Vec<String> = ignored.iter().map(|field| format!("Dropped {field}")).collect();
     notes.extend(unused.iter().map(|field| format!("Unused {field}")));
     // An object exported from Kubernetes also has a status, a UID and Rook's finalizer.

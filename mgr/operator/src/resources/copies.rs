@@ -1,4 +1,4 @@
-//! Mirroring and backups. The released spec types and [`Kind`](super::Kind) could not gain them.
+//! A pool's `mirroring`, and the kinds for mirrors and backups that [`Kind`](super::Kind) lacks.
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -11,9 +11,9 @@ pub(crate) const BACKUP_SCHEDULE: &str = "BackupSchedule";
 pub(crate) const RBD_MIRROR: &str = "CephRBDMirror";
 
 /// Mirroring to the pool of the same name in another cluster.
-#[derive(Default, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct MirroringSpec {
+pub(crate) struct MirroringSpec {
     /// Mirror the pool, and write the token for its peer to the Secret `pool-peer-token-NAME`.
     enabled: bool,
     /// `image`, the default, mirrors the volumes that have a VolumeReplication. `pool` mirrors all.
@@ -24,14 +24,14 @@ pub(super) struct MirroringSpec {
     peers: Peers,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct SnapshotSchedule {
     /// A number and `s`, `m`, `h` or `d`.
     interval: String,
 }
 
-#[derive(Default, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 struct Peers {
     /// One Secret, with the peer's token under the key `token`.
@@ -49,27 +49,31 @@ pub struct Mirroring {
     pub peer_secret: Option<String>,
 }
 
-/// Removes `mirroring` from the spec of a block pool.
-pub(super) fn take_mirroring(spec: &mut Value) -> Result<Option<Mirroring>, Invalid> {
-    let field = spec.as_object_mut().and_then(|fields| fields.remove("mirroring"));
-    let Some(field) = field.filter(|field| !rook::is_off(field)) else { return Ok(None) };
-    let mut given: MirroringSpec = deserialize("spec.mirroring", field)?;
-    let invalid =
-        |field: &str, reason| Err(Invalid::at(&format!("spec.mirroring.{field}"), reason));
-    let all = match given.mode.as_deref() {
-        _ if !given.enabled => return invalid("enabled", "set it to true or false"),
-        None | Some("image") => false,
-        Some("pool") => true,
-        Some(_) => return invalid("mode", "use image or pool"),
-    };
-    let peer_secret = given.peers.secret_names.pop();
-    if !given.peers.secret_names.is_empty() || !peer_secret.as_deref().is_none_or(is_name) {
-        return invalid("peers.secretNames", "a pool has one peer; give the name of one Secret");
+impl MirroringSpec {
+    pub(super) fn validated(&self) -> Result<Mirroring, Invalid> {
+        let invalid =
+            |field: &str, reason| Err(Invalid::at(&format!("spec.mirroring.{field}"), reason));
+        let all = match self.mode.as_deref() {
+            _ if !self.enabled => return invalid("enabled", "set it to true or false"),
+            None | Some("image") => false,
+            Some("pool") => true,
+            Some(_) => return invalid("mode", "use image or pool"),
+        };
+
+        let peer_secret = match &self.peers.secret_names[..] {
+            [] => None,
+            [name] if is_name(name) => Some(name.clone()),
+            _ => {
+                let reason = "a pool has one peer; give the name of one Secret";
+                return invalid("peers.secretNames", reason);
+            }
+        };
+
+        let path = "spec.mirroring.snapshotSchedules";
+        let intervals = self.snapshot_schedules.iter().map(|one| seconds(path, &one.interval));
+        let shortest = intervals.collect::<Result<Vec<_>, _>>()?.into_iter().min();
+        Ok(Mirroring { all, every_seconds: shortest.unwrap_or(60), peer_secret })
     }
-    let path = "spec.mirroring.snapshotSchedules";
-    let intervals = given.snapshot_schedules.iter().map(|one| seconds(path, &one.interval));
-    let every_seconds = intervals.collect::<Result<Vec<_>, _>>()?.into_iter().min().unwrap_or(60);
-    Ok(Some(Mirroring { all, every_seconds, peer_secret }))
 }
 
 /// Scheduled backups to a repository in restic's format. Deleting the resource keeps the backups.

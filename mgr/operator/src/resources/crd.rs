@@ -4,20 +4,18 @@
 //! Otherwise the API server would drop them for any client that does not ask for strict validation,
 //! and a misspelled `deviceFilter` could select every disk.
 
-use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
+use schemars::transform::Transform as _;
+use schemars::{JsonSchema, Schema};
 use serde_json::{Value, json};
 
 use super::companions;
-use super::copies::{BACKUP_SCHEDULE, BackupScheduleSpec, MirroringSpec, RBD_MIRROR};
-use super::erasure::{self, ErasureCoded};
+use super::copies::{BACKUP_SCHEDULE, BackupScheduleSpec, RBD_MIRROR};
+use super::spec::{Cluster, Filesystem, ObjectStore, Pool, Role};
 use super::validate::{
     DATA_DIR_PATTERN, DATA_DIR_RULE, MON_COUNT_RULE, MON_COUNTS, NAME_PATTERN, NAME_RULE,
 };
-use super::{
-    Api, ClusterSpec, ClusterStatus, ConvertError, FilesystemSpec, Kind, ObjectStoreSpec,
-    ObjectStoreUserSpec, PoolSpec, Status,
-};
+use super::{Api, ClusterSpec, ClusterStatus, ConvertError, Kind, ObjectStoreUserSpec, Status};
 
 /// The definitions of one API group, in the order of [`Kind::ALL`].
 pub fn crds(api: Api) -> Vec<Value> {
@@ -93,16 +91,6 @@ pub fn bucket_crds_yaml() -> Result<String, ConvertError> {
     Ok(documents.into_iter().collect::<Result<Vec<_>, _>>()?.join("---\n"))
 }
 
-/// Adds the fields of the schema `more` to `schema`, also within the sections that both have.
-pub(super) fn add_fields(schema: &mut Value, more: &Value) {
-    for (name, field) in more["properties"].as_object().into_iter().flatten() {
-        match &mut schema["properties"][name] {
-            absent @ Value::Null => *absent = field.clone(),
-            section => add_fields(section, field),
-        }
-    }
-}
-
 /// [`all_crds`] as a stream of YAML documents.
 pub fn crds_yaml(api: Api) -> Result<String, ConvertError> {
     Ok(all_crds(api).iter().map(to_yaml).collect::<Result<Vec<_>, _>>()?.join("---\n"))
@@ -169,30 +157,21 @@ fn columns(own: Option<Column>) -> Vec<Value> {
 }
 
 fn object_schema(api: Api, kind: Kind) -> Value {
-    let (mut spec, mut status) = match kind {
-        Kind::Cluster => (derived::<ClusterSpec>(), derived::<ClusterStatus>()),
-        Kind::BlockPool => (derived::<PoolSpec>(), derived::<Status>()),
-        Kind::Filesystem => (derived::<FilesystemSpec>(), derived::<Status>()),
-        Kind::ObjectStore => (derived::<ObjectStoreSpec>(), derived::<Status>()),
-        Kind::ObjectStoreUser => (derived::<ObjectStoreUserSpec>(), derived::<Status>()),
+    let spec = match kind {
+        Kind::Cluster => derived::<Cluster>(),
+        Kind::BlockPool => {
+            let mut pool = root_schema::<Pool>();
+            Role::Block.transform(&mut pool);
+            pool.to_value()
+        }
+        Kind::Filesystem => derived::<Filesystem>(),
+        Kind::ObjectStore => derived::<ObjectStore>(),
+        Kind::ObjectStoreUser => derived::<ObjectStoreUserSpec>(),
     };
-    erasure::describe(kind, &mut spec, derived::<ErasureCoded>());
-    if kind == Kind::Cluster {
-        super::encryption::describe(&mut spec);
-        super::tuning::describe(&mut spec, &derived::<super::MoreResources>());
-        add_fields(&mut spec, &derived::<super::layout::Layout>());
-    }
-    super::reach::describe(kind, &mut spec, &derived::<super::reach::Reach>());
-    if let Some(section) = super::parse::pods_section(kind) {
-        let mut placement = derived::<super::scheduling::Scheduling>();
-        placement["description"] = "As `placement.mon` of the `Cluster`, for these pods.".into();
-        spec["properties"][section]["properties"]["placement"] = placement;
-    }
-    if kind == Kind::ObjectStore {
-        add_fields(&mut spec["properties"]["gateway"], &derived::<super::Endpoints>());
-    }
+
+    let mut status =
+        if kind == Kind::Cluster { derived::<ClusterStatus>() } else { derived::<Status>() };
     if kind == Kind::BlockPool {
-        spec["properties"]["mirroring"] = derived::<MirroringSpec>();
         let text = |description| json!({"type": "string", "description": description});
         let health = text("Of a mirrored pool: `OK`, `WARNING` or `ERROR`.");
         status["properties"]["mirroringStatus"] = json!({"type": "object", "properties": {
@@ -200,6 +179,7 @@ fn object_schema(api: Api, kind: Kind) -> Value {
             "details": text("Why a mirrored pool's health is not `OK`."),
         }});
     }
+
     let mut spec = structural(&spec, Part::Spec);
     spec["x-kubernetes-validations"] = json!(rules(api, kind));
     if (api, kind) == (Api::Rook, Kind::Cluster) {
@@ -296,9 +276,13 @@ fn rules(api: Api, kind: Kind) -> Vec<Value> {
 }
 
 pub(super) fn derived<T: JsonSchema>() -> Value {
+    root_schema::<T>().to_value()
+}
+
+fn root_schema<T: JsonSchema>() -> Schema {
     let settings =
         SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
-    settings.into_generator().into_root_schema_for::<T>().to_value()
+    settings.into_generator().into_root_schema_for::<T>()
 }
 
 #[derive(Clone, Copy, PartialEq)]

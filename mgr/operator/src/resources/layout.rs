@@ -1,4 +1,4 @@
-//! Claims, zones and placement by daemon type, for which the released `ClusterSpec` has no place.
+//! Claims, zones and placement by daemon type: these sections of a `Cluster`, and what they imply.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,51 +8,18 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::scheduling::{Raw, Scheduling, check_as};
+use super::spec::{Cluster, Placement};
 use super::validate::{NAME_PATTERN, NAME_RULE, matches, require};
 use super::{ClusterSpec, Invalid, Resources};
 
 pub(crate) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 const SET_CLAIMS_MAX: u32 = 1000;
-/// The fields of [`Layout`], by the section of the spec that has them.
-const FIELDS: [(&str, &str); 4] = [
-    ("", "allowedTopicEndpoints external restartPodsWithDeadMounts"),
-    ("mon", "volumeClaimTemplate zones failureDomainLabel stretchCluster"),
-    ("placement", "all mon osd arbiter"),
-    ("storage", "storageClassDeviceSets"),
-];
-
-/// It has the shape of the spec.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct Layout {
-    /// The servers, such as `http://hooks.apps.svc:8080`, that a `CephBucketTopic` of another
-    /// namespace may name.
-    pub allowed_topic_endpoints: Vec<String>,
-    pub external: External,
-    /// Delete a pod whose volume has failed under it, if a controller creates it again.
-    pub restart_pods_with_dead_mounts: bool,
-    pub mon: Monitors,
-    pub placement: ByDaemon,
-    pub storage: Claims,
-}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct External {
     /// Run only the CSI driver, for a cluster outside Kubernetes. It cannot be changed.
     pub enable: bool,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct Monitors {
-    /// A claim's `spec`. Each new monitor gets such a claim in place of `dataDirHostPath`.
-    pub volume_claim_template: Option<Raw>,
-    /// The only zones for monitors. Default: all zones.
-    pub zones: Vec<Zone>,
-    /// The label that names a node's zone for monitors. Default: `topology.kubernetes.io/zone`.
-    pub failure_domain_label: Option<String>,
-    pub stretch_cluster: Option<Stretch>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -74,26 +41,6 @@ pub(crate) struct Zone {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub(crate) struct ByDaemon {
-    /// Affinities, tolerations and spread constraints of all daemons, as in a pod.
-    pub all: Scheduling,
-    /// The same for monitors. Each field replaces that of `all`, but tolerations add up.
-    pub mon: Scheduling,
-    /// The same for OSDs, also those on claims. A node must satisfy the `nodeAffinity` of `all` too.
-    pub osd: Scheduling,
-    /// The same for the monitor in the arbiter's zone, in place of `mon`.
-    pub arbiter: Scheduling,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct Claims {
-    /// Groups of OSDs on volume claims.
-    pub storage_class_device_sets: Vec<DeviceSet>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct DeviceSet {
     /// Start of the names of its claims.
@@ -110,20 +57,6 @@ pub(crate) struct DeviceSet {
     pub resources: Option<Resources>,
     /// One claim, with `volumeMode: Block`. A larger request grows the existing claims.
     pub volume_claim_templates: Vec<Raw>,
-}
-
-/// Removes these fields from a cluster's spec, and returns them.
-pub(super) fn take(spec: &mut Value) -> Result<Layout, Invalid> {
-    let mut own = json!({});
-    for (section, names) in FIELDS {
-        let fields = if section.is_empty() { Some(&mut *spec) } else { spec.get_mut(section) };
-        let Some(Value::Object(fields)) = fields else { continue };
-        for (name, value) in names.split(' ').filter_map(|name| fields.remove_entry(name)) {
-            let parent = if section.is_empty() { &mut own } else { &mut own[section] };
-            parent[name] = value;
-        }
-    }
-    super::parse::deserialize("spec", own)
 }
 
 fn check_claim(path: &str, template: &Raw, mode: &str) -> Result<(), Invalid> {
@@ -149,7 +82,7 @@ pub(crate) fn quantity(text: &str) -> Option<u64> {
     (0.0..1e19).contains(&value).then_some(value.ceil() as u64)
 }
 
-impl Layout {
+impl Cluster {
     pub fn sets(&self) -> &[DeviceSet] {
         &self.storage.storage_class_device_sets
     }
@@ -183,7 +116,7 @@ impl Layout {
 
     /// The rules for a monitor in `zone`.
     pub fn for_monitor(&self, zone: Option<&str>) -> Scheduling {
-        let ByDaemon { all, mon, arbiter, .. } = &self.placement;
+        let Placement { all, mon, arbiter, .. } = &self.placement;
         let is_arbiter =
             zone.is_some() && zone == self.arbiter() && *arbiter != Scheduling::default();
         if is_arbiter { arbiter.over(all) } else { mon.over(all) }
@@ -211,9 +144,10 @@ impl Layout {
         agent
     }
 
-    /// Returns the fields that have no effect.
-    pub(super) fn validate(&self, spec: &ClusterSpec) -> Result<Vec<String>, Invalid> {
-        let (ByDaemon { all, mon, osd, arbiter }, mut ignored) = (&self.placement, Vec::new());
+    /// `spec` is its own view. Returns the fields that have no effect.
+    pub(super) fn validate_layout(&self, spec: &ClusterSpec) -> Result<Vec<String>, Invalid> {
+        let Placement { all, mon, osd, arbiter, .. } = &self.placement;
+        let mut ignored = Vec::new();
         let on_claims = self.mon.volume_claim_template.is_some();
         let has_node_disks = spec.storage != Default::default();
         for (name, rules, is_scheduled) in [

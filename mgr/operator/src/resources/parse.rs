@@ -4,9 +4,8 @@ use nacre_maps::ErasureProfile;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::reach::{self, Reach};
-use super::scheduling::Scheduling;
-use super::{Api, Endpoints, Kind, Mirroring, Tuning, copies, endpoints, erasure, rook, tuning};
+use super::spec::Any;
+use super::{Api, Endpoints, Kind, Mirroring, Tuning, rook};
 
 /// The spec of one kind of resource.
 pub trait Spec: DeserializeOwned {
@@ -58,28 +57,18 @@ pub fn parse_with_erasure<S: Spec>(
     api: Api,
     spec: &Value,
 ) -> Result<(Parsed<S>, Option<ErasureProfile>), Invalid> {
-    match parse_whole(api, spec)? {
-        Whole {
-            parsed,
-            erasure,
-            mirroring: None,
-            is_encrypted: None | Some(false),
-            endpoints,
-            tuning,
-            reaches,
-            scheduling,
-        } if (&endpoints, &tuning, &reaches, &scheduling)
-            == (
-                &Default::default(),
-                &Default::default(),
-                &Default::default(),
-                &Default::default(),
-            ) =>
-        {
-            Ok((parsed, erasure))
-        }
-        _ => Err(Invalid::at("spec", "a field of a later release needs `parse_whole`")),
+    let Parsed { spec: mut rest, ignored } = Any::parse(api, S::KIND, spec)?;
+    let spec = validated(&rest)?;
+
+    // The view must say everything else that the spec says, or the caller would ignore a field.
+    let erasure = rest.data_pool_mut().and_then(|pool| pool.erasure_coded.take());
+    if let Any::Cluster(cluster) = &mut rest {
+        cluster.storage.encrypted.take_if(|is_encrypted| !*is_encrypted);
     }
+    if Any::parse(Api::Nacre, S::KIND, &rest.released_json())?.spec != rest {
+        return Err(Invalid::at("spec", "a field of a later release needs `parse_whole`"));
+    }
+    Ok((Parsed { spec, ignored }, erasure))
 }
 
 /// A valid spec, with the fields for which `S` has no place.
@@ -93,47 +82,36 @@ pub struct Whole<S> {
     pub is_encrypted: Option<bool>,
     pub endpoints: Endpoints,
     pub tuning: Tuning,
-    /// Of its metadata pool and of its data pool.
-    pub(crate) reaches: [Reach; 2],
-    /// Of its metadata servers or gateways.
-    pub(crate) scheduling: Scheduling,
 }
 
 /// The same as [`parse`], for every valid spec.
 pub fn parse_whole<S: Spec>(api: Api, spec: &Value) -> Result<Whole<S>, Invalid> {
-    let mut all = normalize(api, S::KIND, spec)?;
-    let erasure = erasure::take(S::KIND, &mut all)?;
-    let is_pool = S::KIND == Kind::BlockPool;
-    let mirroring = if is_pool { copies::take_mirroring(&mut all.spec)? } else { None };
-    let is_cluster = S::KIND == Kind::Cluster;
-    let is_encrypted = if is_cluster { super::encryption::take(&mut all.spec)? } else { None };
-    let tuning = if is_cluster { tuning::take(&mut all.spec)? } else { Tuning::default() };
-    let is_store = S::KIND == Kind::ObjectStore;
-    let endpoints = if is_store { endpoints::take(&mut all.spec)? } else { Endpoints::default() };
-    let reaches = reach::take(S::KIND, &mut all.spec)?;
-    let scheduling = take_scheduling(S::KIND, &mut all.spec)?;
-    if is_cluster {
-        all.ignored.extend(tuning.layout.validate(&typed(all.spec.clone())?)?);
+    let Parsed { spec, ignored } = Any::parse(api, S::KIND, spec)?;
+    let mut whole = Whole {
+        parsed: Parsed { spec: validated(&spec)?, ignored },
+        erasure: spec.data_pool().and_then(|pool| pool.erasure_coded),
+        mirroring: None,
+        is_encrypted: None,
+        endpoints: Endpoints::default(),
+        tuning: Tuning::default(),
+    };
+    match spec {
+        Any::Cluster(cluster) => {
+            whole.is_encrypted = cluster.storage.encrypted;
+            whole.tuning = cluster.tuning();
+        }
+        Any::BlockPool(pool) => whole.mirroring = pool.mirroring()?,
+        Any::ObjectStore(store) => whole.endpoints = store.endpoints(),
+        Any::Filesystem(_) | Any::ObjectStoreUser(_) => {}
     }
-    let parsed = Parsed { spec: typed(all.spec)?, ignored: all.ignored };
-    Ok(Whole { parsed, erasure, mirroring, is_encrypted, endpoints, tuning, reaches, scheduling })
+    Ok(whole)
 }
 
-/// The section of a spec that describes its pods.
-pub(super) fn pods_section(kind: Kind) -> Option<&'static str> {
-    match kind {
-        Kind::Filesystem => Some("metadataServer"),
-        Kind::ObjectStore => Some("gateway"),
-        _ => None,
-    }
-}
-
-fn take_scheduling(kind: Kind, spec: &mut Value) -> Result<Scheduling, Invalid> {
-    let Some(section) = pods_section(kind) else { return Ok(Scheduling::default()) };
-    let given = spec.get_mut(section).and_then(|it| it.as_object_mut()?.remove("placement"));
-    let path = format!("spec.{section}.placement");
-    let scheduling: Scheduling = deserialize(&path, given.unwrap_or(json!({})))?;
-    scheduling.validate(&path).map(|()| scheduling)
+/// `S` can be a caller's own type, with rules of its own.
+fn validated<S: Spec>(spec: &Any) -> Result<S, Invalid> {
+    let spec: S = spec.released()?;
+    spec.validate()?;
+    Ok(spec)
 }
 
 /// The spec as `nacre.io` writes it, not yet validated.
@@ -149,16 +127,6 @@ pub(super) fn normalize(api: Api, kind: Kind, spec: &Value) -> Result<Parsed<Val
         Api::Rook => rook::translate(kind, &mut spec)?,
     };
     Ok(Parsed { spec, ignored })
-}
-
-fn typed<S: Spec>(spec: Value) -> Result<S, Invalid> {
-    if spec["dataPools"].as_array().is_some_and(|pools| pools.len() != 1) {
-        let reason = "list exactly one data pool, or a replicated and then an erasure-coded one";
-        return Err(Invalid::at("spec.dataPools", reason));
-    }
-    let spec: S = deserialize("spec", spec)?;
-    spec.validate()?;
-    Ok(spec)
 }
 
 pub(super) fn deserialize<T: DeserializeOwned>(path: &str, value: Value) -> Result<T, Invalid> {

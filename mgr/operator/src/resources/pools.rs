@@ -1,4 +1,4 @@
-//! The specs of the resources that store data in a cluster.
+//! The public views of the specs of the resources that store data in a cluster.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -3,10 +3,13 @@
 //! Most fields are the same. A few have another shape and are moved, and [`fields`] lists those
 //! that Nacre lacks. Any other field stays in place, so that parsing refuses it as unknown.
 
+mod encryption;
 pub(crate) mod fields;
 
+use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
+use super::spec::Pool;
 use super::{Invalid, Kind};
 use fields::{Rule, Table};
 
@@ -17,9 +20,9 @@ pub(super) fn translate(kind: Kind, spec: &mut Value) -> Result<Vec<String>, Inv
     if kind == Kind::Cluster {
         check_cluster_values(spec)?;
         move_cluster_fields(spec)?;
-        super::encryption::translate(spec)?;
+        encryption::translate(spec)?;
     } else if kind == Kind::ObjectStore {
-        super::erasure::cover_metadata_pool(spec)?;
+        cover_metadata_pool(spec)?;
     }
     let mut ignored = Vec::new();
     for (prefix, table) in fields::of(kind) {
@@ -47,6 +50,53 @@ pub(super) fn apply_table(
         for path in paths.split_whitespace() {
             apply(*rule, spec, "spec", &format!("{prefix}{path}"), ignored)?;
         }
+    }
+    Ok(())
+}
+
+/// Empties the sections that Rook's manifests fill although they are not used. Both API groups
+/// accept them with any content.
+pub(super) fn remove_unused_sections(kind: Kind, spec: &mut Value) {
+    if kind == Kind::BlockPool && is_off(&spec["mirroring"]) {
+        take(spec, "", "mirroring");
+    }
+
+    // Of two data pools, the first only has to be replicated.
+    if kind == Kind::Filesystem
+        && let Some(Value::Array(pools)) = spec.get_mut("dataPools")
+        && let [first, _] = &mut pools[..]
+    {
+        let coding = take(first, "", "erasureCoded").unwrap_or(json!({}));
+        *first = json!({"erasureCoded": coding});
+    }
+}
+
+/// A coded store keeps its metadata as replicas in the data pool, so those must be as safe as
+/// Rook's `metadataPool` asks.
+fn cover_metadata_pool(spec: &mut Value) -> Result<(), Invalid> {
+    let (metadata, data) = (&spec["metadataPool"], &spec["dataPool"]);
+
+    // The pool still has Rook's own fields. If the others are wrong, parsing reports that later.
+    let chunks = &data["erasureCoded"];
+    let coding = Pool::deserialize(json!({
+        "erasureCoded": {"dataChunks": chunks["dataChunks"], "codingChunks": chunks["codingChunks"]},
+        "replicated": {"size": data["replicated"]["size"]},
+    }));
+    let Ok(coded @ Pool { erasure_coded: Some(profile), .. }) = &coding else { return Ok(()) };
+    let has_section = data["replicated"].is_object() || data["replicated"].is_null();
+    if coded.size() <= profile.m || !has_section {
+        return Ok(());
+    }
+
+    let domain = |pool: &Value| pool["failureDomain"].as_str().unwrap_or("host").to_owned();
+    if metadata.is_object() && !["osd".into(), domain(data)].contains(&domain(metadata)) {
+        let reason = "metadata is stored in the data pool; give both the same failure domain";
+        return Err(Invalid::at("spec.metadataPool.failureDomain", reason));
+    }
+
+    let wanted = metadata["replicated"]["size"].as_u64();
+    if let Some(wanted) = wanted.filter(|wanted| *wanted > coded.size().into()) {
+        spec["dataPool"]["replicated"]["size"] = json!(wanted);
     }
     Ok(())
 }

@@ -88,12 +88,12 @@ impl Round<'_> {
     }
 
     fn set_of(&self, claim: &Value) -> Option<&DeviceSet> {
-        self.tuning.layout.sets().iter().find(|set| set.name == label(claim, DAEMON_LABEL))
+        self.spec.sets().iter().find(|set| set.name == label(claim, DAEMON_LABEL))
     }
 
     /// Changes a rendered monitor or OSD as its claim, or else the spec's placement, requires.
     pub fn place(&self, workload: &Workload, placed: &Value, daemon: &mut Value) {
-        let layout = &self.tuning.layout;
+        let layout = self.spec;
         let zone = Some(annotation(placed, ZONE_ANNOTATION)).filter(|zone| !zone.is_empty());
         let is_monitor = matches!(workload, Workload::Mon(_));
         let Some(claim) = self.claim_of(workload) else {
@@ -134,7 +134,7 @@ impl Round<'_> {
     pub async fn create_monitor_claim(&mut self, monitor: &str) -> Result<()> {
         let claim = self.claim_of(&Workload::Mon(monitor.into())).filter(|it| !self.may_exist(it));
         let Some(claim) = claim else { return Ok(()) };
-        let template = self.tuning.layout.mon.volume_claim_template.as_ref();
+        let template = self.spec.mon.volume_claim_template.as_ref();
         let template = template.context("spec.mon.volumeClaimTemplate is missing")?;
         let mut metadata = self.context.metadata(&claim, "mon");
         metadata["labels"] = self.context.daemon_labels("mon", monitor);
@@ -146,12 +146,7 @@ impl Round<'_> {
         let place =
             |claim: Value| [DAEMON_LABEL, INDEX_LABEL].map(|key| label(&claim, key).to_owned());
         let taken: BTreeSet<_> = self.of_component(CLAIM, "osd").map(place).collect();
-        let all = self
-            .tuning
-            .layout
-            .sets()
-            .iter()
-            .flat_map(|set| (0..set.count).map(move |at| (set, at)));
+        let all = self.spec.sets().iter().flat_map(|set| (0..set.count).map(move |at| (set, at)));
         let free = all.filter(|(set, at)| !taken.contains(&[set.name.clone(), at.to_string()]));
         free.filter(|_| !self.desired.is_deleting).map(|(set, at)| (set.clone(), at)).collect()
     }
@@ -159,7 +154,7 @@ impl Round<'_> {
     /// Whether a new OSD of `set` can have a node of its own. It then never joins another such OSD,
     /// which after a drain would leave the pools a host short for good.
     fn has_node_for(&self, set: &DeviceSet) -> bool {
-        let (layout, placement) = (&self.tuning.layout, &self.context.spec.placement);
+        let (layout, placement) = (self.spec, &self.context.spec.placement);
         let rules = set.placement.and(&layout.for_osd());
         let nodes = self.labels.iter().filter(|(node, labels)| {
             placement.node_selector.iter().all(|(key, value)| labels[key] == **value)
@@ -185,7 +180,7 @@ impl Round<'_> {
 
     /// Creates and grows the claims of the device sets, and gives each its OSD.
     pub async fn reconcile_claims(&mut self, seen: &Observed, storage: &Storage) -> Result<()> {
-        if !self.tuning.layout.sets().is_empty() && !self.objects.is_complete(CLAIM) {
+        if !self.spec.sets().is_empty() && !self.objects.is_complete(CLAIM) {
             bail!(
                 "cannot list PersistentVolumeClaims: apply common.yaml again, or run `helm upgrade`"
             );
@@ -230,7 +225,7 @@ impl Round<'_> {
             let has_been_up =
                 osds.get(annotation(&claim, UUID_ANNOTATION)).is_some_and(|it| it.1.has_been_up);
             let template = match is_monitor {
-                true => self.tuning.layout.mon.volume_claim_template.as_ref(),
+                true => self.spec.mon.volume_claim_template.as_ref(),
                 false => self.set_of(&claim).map(|set| &set.volume_claim_templates[0]),
             };
             let wanted = template.map(|template| request(&json!(template)).clone());

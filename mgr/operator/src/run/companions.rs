@@ -81,7 +81,7 @@ impl Round<'_> {
             for object in self.objects.complete_list(Type::Rook(kind)).unwrap_or_default() {
                 let mut ignored = Vec::new();
                 let outcome = match is_available {
-                    _ if self.tuning.layout.external.enable => refuse(super::external::REFUSAL),
+                    _ if self.spec.external.enable => refuse(super::external::REFUSAL),
                     true if is_deleting(&object) => self.remove_companion(kind, &object).await,
                     true => self.set_up_companion(kind, &object, &mut ignored, stuck).await,
                     false

@@ -4,18 +4,16 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use anyhow::Result;
-use nacre_maps::ErasureProfile;
 use serde_json::{Value, json};
 
 use super::api::{Type, is_deleting, items, name, text};
 use super::last_spec;
 use super::objects::Objects;
 use crate::planner::{Desired, Resource, store_pool};
-use crate::resources::reach::Reach;
-use crate::resources::scheduling::Scheduling;
+use crate::resources::spec::{Any, Cluster, Pool};
 use crate::resources::{
-    Api, ClusterSpec, Endpoints, FailureDomain, Invalid, Kind, Mirroring, ObjectStoreSpec,
-    ObjectStoreUserSpec, PoolSpec, Spec, Tuning, parse_whole, rook,
+    Api, ClusterSpec, Invalid, Kind, ObjectStoreSpec, ObjectStoreUserSpec, Parsed, PoolSpec, Spec,
+    rook,
 };
 
 const FINALIZER: &str = "nacre.io/operator";
@@ -27,14 +25,8 @@ pub struct Custom {
     pub object: Value,
     /// Rook's fields that have no effect.
     pub ignored: Vec<String>,
-    /// The profile of its data pool.
-    pub erasure: Option<ErasureProfile>,
-    pub mirroring: Option<Mirroring>,
-    pub is_encrypted: Option<bool>,
-    pub endpoints: Endpoints,
-    pub tuning: Tuning,
-    pub reaches: [Reach; 2],
-    pub scheduling: Scheduling,
+    /// `None` if it is refused or inert.
+    pub spec: Option<Any>,
     /// Whether it is valid, and there is nothing to do for it.
     pub is_inert: bool,
     /// Why the operator does not act on it.
@@ -44,6 +36,19 @@ pub struct Custom {
 }
 
 impl Custom {
+    fn unread(api: Api, kind: Kind, object: Value) -> Self {
+        Self {
+            api,
+            kind,
+            object,
+            ignored: Vec::new(),
+            spec: None,
+            is_inert: false,
+            refusal: None,
+            is_duplicate: false,
+        }
+    }
+
     pub fn name(&self) -> &str {
         name(&self.object)
     }
@@ -61,27 +66,24 @@ impl Custom {
     }
 
     fn read<S: Spec>(&mut self) -> Resource<S> {
-        let parsed = parse_whole(self.api, &self.object["spec"]);
-        let spec = parsed.map_err(|invalid| invalid.0).map(|whole| {
-            (self.erasure, self.mirroring) = (whole.erasure, whole.mirroring);
-            (self.ignored, self.is_encrypted) = (whole.parsed.ignored, whole.is_encrypted);
-            (self.endpoints, self.tuning) = (whole.endpoints, whole.tuning);
-            (self.reaches, self.scheduling) = (whole.reaches, whole.scheduling);
-            whole.parsed.spec
+        let parsed = Any::parse(self.api, self.kind, &self.object["spec"]);
+        let spec = parsed.and_then(|Parsed { spec, ignored }| {
+            let released = spec.released()?;
+            self.spec = Some(spec);
+            self.ignored = ignored;
+            Ok(released)
         });
+        let spec = spec.map_err(|Invalid(why)| why);
         self.refusal = spec.as_ref().err().cloned();
         Resource { spec, is_deleting: is_deleting(&self.object), volumes: Vec::new() }
     }
 
     /// The spec to act on, and whether to delete the cluster.
-    fn read_cluster(&mut self, objects: &Objects) -> Option<(ClusterSpec, bool)> {
-        match self.read() {
-            Resource { spec: Ok(spec), is_deleting, .. } => Some((spec, is_deleting)),
-            _ if self.has_finalizer() => {
-                let spec;
-                (spec, self.tuning) = last_spec::read(objects)?;
-                Some((spec, false))
-            }
+    fn read_cluster(&mut self, objects: &Objects) -> Option<(Cluster, bool)> {
+        let is_deleting = self.read::<ClusterSpec>().is_deleting;
+        match &self.spec {
+            Some(Any::Cluster(spec)) => Some((*spec.clone(), is_deleting)),
+            _ if self.has_finalizer() => Some((last_spec::read(objects)?, false)),
             _ => None,
         }
     }
@@ -136,31 +138,29 @@ impl Custom {
             Err(_) if self.is_duplicate => {}
             Err(Invalid(why)) => {
                 stores.entry(self.name().into()).and_modify(|store| store.spec = Err(why.clone()));
+                self.spec = None;
                 self.refusal = Some(why);
             }
         }
     }
 
-    /// The pools of a valid resource, each with the OSDs that it uses.
-    pub fn pools(&self, desired: &Desired) -> Option<Vec<(String, (FailureDomain, Reach))>> {
-        let name = (self.refusal.is_none()).then(|| self.name())?;
-        let pools = match self.kind {
-            Kind::BlockPool => vec![(name.into(), desired.pools.get(name)?.spec.clone().ok()?)],
-            Kind::Filesystem => {
-                desired.filesystems.get(name)?.spec.as_ref().ok()?.pools(name).into()
+    /// The pools of a valid resource, by name. The data pool is the last.
+    pub fn pools(&self) -> Vec<(String, &Pool)> {
+        let name = self.name();
+        match &self.spec {
+            Some(Any::BlockPool(pool)) => vec![(name.into(), pool)],
+            Some(Any::Filesystem(spec)) => {
+                let [(metadata, _), (data, _)] = spec.released().pools(name);
+                vec![(metadata, &spec.metadata_pool), (data, spec.data_pool())]
             }
-            Kind::ObjectStore => {
-                vec![(store_pool(name), desired.stores.get(name)?.spec.clone().ok()?.data_pool)]
-            }
-            Kind::Cluster | Kind::ObjectStoreUser => return None,
-        };
-        // The data pool is the last of both lists.
-        let pairs = pools.into_iter().rev().zip(self.reaches.iter().rev());
-        Some(
-            pairs
-                .map(|((name, pool), reach)| (name, (pool.failure_domain, reach.clone())))
-                .collect(),
-        )
+            Some(Any::ObjectStore(spec)) => vec![(store_pool(name), &spec.data_pool)],
+            Some(Any::Cluster(_) | Any::ObjectStoreUser(_)) | None => Vec::new(),
+        }
+    }
+
+    /// The pool to which the `erasureCoded` of a valid resource applies.
+    pub fn data_pool(&self) -> Option<(String, &Pool)> {
+        self.pools().pop()
     }
 
     fn refuse(&mut self, reason: &str) {
@@ -181,27 +181,11 @@ pub fn has_finalizer(object: &Value) -> bool {
 }
 
 /// All resources, and what they ask for if there is a `Cluster` to run.
-pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
+pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<(Cluster, Desired)>) {
     let mut all = Vec::new();
     for (api, kind) in apis.iter().flat_map(|&api| Kind::ALL.map(|kind| (api, kind))) {
         for object in objects.all(Type::Custom(api, kind)) {
-            let (ignored, erasure, mirroring, refusal) = Default::default();
-            all.push(Custom {
-                api,
-                kind,
-                object,
-                ignored,
-                erasure,
-                mirroring,
-                refusal,
-                is_duplicate: false,
-                is_encrypted: None,
-                endpoints: Endpoints::default(),
-                tuning: Tuning::default(),
-                reaches: Default::default(),
-                scheduling: Scheduling::default(),
-                is_inert: false,
-            });
+            all.push(Custom::unread(api, kind, object));
         }
     }
     all.retain(|one| one.has_finalizer() || !is_deleting(&one.object));
@@ -221,7 +205,27 @@ pub fn read(objects: &Objects, apis: &[Api]) -> (Vec<Custom>, Option<Desired>) {
             Kind::ObjectStoreUser => one.add_user(&mut desired.users),
         }
     }
-    let desired =
-        cluster.flatten().map(|(cluster, is_deleting)| Desired { cluster, is_deleting, ..desired });
+    let desired = cluster.flatten().map(|(spec, is_deleting)| {
+        let cluster = spec.released();
+        (spec, Desired { cluster, is_deleting, ..desired })
+    });
     (all, desired)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Its lack of a profile would convert a coded `BlockPool` of the same name to replicas.
+    #[test]
+    fn an_inert_pool_has_no_say_in_the_pool_of_its_name() {
+        let data_pool = |spec: Value| {
+            let object = json!({"metadata": {"name": "data"}, "spec": spec});
+            let mut pool = Custom::unread(Api::Rook, Kind::BlockPool, object);
+            pool.add_pool(&mut BTreeMap::new());
+            pool.data_pool().map(|(name, _)| name)
+        };
+        assert_eq!(data_pool(json!({})), Some("data".into()));
+        assert_eq!(data_pool(json!({"application": "rgw"})), None);
+    }
 }

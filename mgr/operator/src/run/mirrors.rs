@@ -12,6 +12,7 @@ use super::storage::Report;
 use super::{secrets, status};
 use crate::planner::Progress;
 use crate::render::TOKEN_KEY;
+use crate::resources::spec::Any;
 use crate::resources::{Mirroring, Phase, check_rbd_mirror};
 
 /// On the token's Secret, once the spec has named a peer.
@@ -34,8 +35,12 @@ impl Round<'_> {
     ) -> Result<()> {
         let (name, secret) = (pool.name(), token_secret(pool.name()));
         let id = Id::new(job::Kind::Mirror, name);
-        self.end_unwanted_peering(setups, pool).await?;
-        let Some(wanted) = &pool.mirroring else { return Ok(()) };
+        let wanted = match &pool.spec {
+            Some(Any::BlockPool(spec)) => spec.mirroring()?,
+            _ => None,
+        };
+        self.end_unwanted_peering(setups, name, wanted.as_ref()).await?;
+        let Some(wanted) = &wanted else { return Ok(()) };
         self.issue_token(name, wanted, report).await?;
         details["info"]["rbdMirrorBootstrapPeerSecretName"] = secret.as_str().into();
         let (mut token, mut version) = (None, Value::Null);
@@ -53,15 +58,20 @@ impl Round<'_> {
     }
 
     /// A peer that is taken out of the spec loses its access, also if mirroring stays enabled.
-    async fn end_unwanted_peering(&mut self, setups: &mut Setups, pool: &Custom) -> Result<()> {
-        let secret = token_secret(pool.name());
+    async fn end_unwanted_peering(
+        &mut self,
+        setups: &mut Setups,
+        pool: &str,
+        wanted: Option<&Mirroring>,
+    ) -> Result<()> {
+        let secret = token_secret(pool);
         let Some(seen) = self.objects.get(Type::Secret, &secret) else { return Ok(()) };
         let had_peer = !annotation(&seen, PEER_ANNOTATION).is_empty();
-        if pool.mirroring.as_ref().is_some_and(|it| it.peer_secret.is_some() || !had_peer) {
+        if wanted.is_some_and(|it| it.peer_secret.is_some() || !had_peer) {
             return Ok(());
         }
         setups.cancel(&secret);
-        self.end_peering(pool.name()).await
+        self.end_peering(pool).await
     }
 
     /// Removes the peer and revokes the tokens, if the operator has set them up.

@@ -118,7 +118,7 @@ impl Round<'_> {
             "annotations": {NODE_ANNOTATION: node, ADDRESS_ANNOTATION: mon.address},
         });
         metadata["annotations"][ZONE_ANNOTATION] = self.zone_of(node).unwrap_or_default().into();
-        if self.tuning.layout.mon.volume_claim_template.is_some() {
+        if self.spec.mon.volume_claim_template.is_some() {
             // A monitor's name can be used again, but its store must not.
             let claim = format!("{}-{}", self.monitor_object(&mon.name), random_hex(3)?);
             metadata["annotations"][CLAIM_ANNOTATION] = claim.into();

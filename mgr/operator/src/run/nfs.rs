@@ -120,7 +120,7 @@ impl Round<'_> {
                 nfs::server(&self.context, self.image, [own, letter], &spec.server, &exports);
             daemon["metadata"]["annotations"][EXPORTS_ANNOTATION] = ids.as_str().into();
             render::tune(&mut daemon, &self.tuning);
-            let rules = spec.server.placement.over(&self.tuning.layout.placement.all);
+            let rules = spec.server.placement.over(&self.spec.placement.all);
             render::scheduling::schedule(&mut daemon, &rules);
             self.add_pull_secrets(&mut daemon);
             services.push(name(&service).to_owned());

@@ -48,10 +48,8 @@ impl Outages {
 impl Round<'_> {
     /// Everything but `storage`.
     pub async fn observe(&self) -> Result<Observed> {
-        let nodes = self
-            .nodes
-            .observe(&self.context.spec.placement, &self.tuning.layout.for_agent())
-            .await?;
+        let nodes =
+            self.nodes.observe(&self.context.spec.placement, &self.spec.for_agent()).await?;
         let lost_nodes = nodes.values().filter(|node| !node.is_ready).count();
         let users = self.of_component(Type::Secret, USER_COMPONENT);
         let mut observed = Observed {

@@ -12,7 +12,7 @@ use super::storage::Report;
 use super::topology::{TWO_SITES, rule_for};
 use crate::planner::{Action, Desired, Plan, Pool, store_pool};
 use crate::render::csi::NODES_POOL;
-use crate::resources::{Kind, Phase};
+use crate::resources::{Kind, Phase, spec};
 
 impl Round<'_> {
     pub async fn set_pool(&self, name: &str, wanted: Pool, resources: &[Custom]) -> Result<()> {
@@ -23,8 +23,10 @@ impl Round<'_> {
             cluster.ask(&config::Set { who: "global".into(), name, value }).await?;
         }
         let map = cluster.ask(&osd::Dump::default()).await?;
-        let owner = resources.iter().find(|one| self.data_pool(one).as_deref() == Some(name));
-        let profile = owner.and_then(|owner| owner.erasure);
+        // A resource that names the CSI driver's pool has failed, and has no say in it.
+        let users = resources.iter().filter(|_| name != NODES_POOL);
+        let owner = users.clone().filter_map(Custom::data_pool).find(|(own, _)| own == name);
+        let profile = owner.as_ref().and_then(|(_, pool)| pool.erasure_coded);
         if let Some(old) = map.pools.iter().find(|pool| pool.pool_name == name) {
             let set = |var: &str, val: u32| {
                 let (var, val) = (var.into(), val.to_string().into());
@@ -60,10 +62,11 @@ impl Round<'_> {
             Some((Kind::ObjectStore, _)) => "rgw",
             _ => "rbd",
         };
-        let reach = self.reaches.get(name).map(|(_, reach)| reach.clone()).unwrap_or_default();
+        let spec = users.flat_map(Custom::pools).find(|(own, _)| own == name);
+        let rule = spec.map_or_else(|| rule_for(&spec::Pool::default()), |(_, it)| rule_for(it));
         let rule = match self.is_stretched() {
             true => TWO_SITES.into(),
-            false => create_rule(&cluster, rule_for(wanted.failure_domain, &reach)).await?,
+            false => create_rule(&cluster, rule).await?,
         };
         let create = pool::Create {
             pool: name.into(),
@@ -80,21 +83,6 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// The pool to which the `erasureCoded` of a valid resource applies.
-    fn data_pool(&self, resource: &Custom) -> Option<String> {
-        let name = resource.refusal.is_none().then(|| resource.name())?;
-        match resource.kind {
-            Kind::BlockPool => Some(name.into()),
-            Kind::ObjectStore => Some(store_pool(name)),
-            Kind::Filesystem => {
-                let [_, (data, _)] =
-                    self.desired.filesystems.get(name)?.spec.as_ref().ok()?.pools(name);
-                Some(data)
-            }
-            Kind::Cluster | Kind::ObjectStoreUser => None,
-        }
-    }
-
     /// The step that gives a resource's existing pool the profile of its spec, if no resize does.
     pub fn conversion(
         &self,
@@ -102,8 +90,9 @@ impl Round<'_> {
         plan: &Plan,
         report: &Report,
     ) -> Option<Step<'static>> {
-        let pool = self.data_pool(resource).filter(|it| report.storage.pools.contains_key(it))?;
-        let wanted = resource.erasure.map(|profile| profile.to_string());
+        let (pool, spec) =
+            resource.data_pool().filter(|(pool, _)| report.storage.pools.contains_key(pool))?;
+        let wanted = spec.erasure_coded.map(|profile| profile.to_string());
         // A resource that has failed may name the pool of another.
         let phase = plan.resources.get(&(resource.kind, resource.name().into()))?.phase;
         let resizes = |action: &Action| matches!(action, Action::SetPool(name, _) if *name == pool);

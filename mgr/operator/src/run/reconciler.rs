@@ -26,7 +26,7 @@ use super::watch::Watches;
 use super::{Administration, Options, companions, is_fatal, stall, status};
 use crate::planner::{Action, Desired, Observed, Plan, Progress, Storage, plan_with};
 use crate::render::{Context, csi};
-use crate::resources::{Kind, Phase};
+use crate::resources::{Kind, Phase, spec};
 
 const DETECTION_PERIOD: Duration = Duration::from_secs(30);
 /// The rest of a plan that takes longer is dropped, because its observations are out of date.
@@ -118,10 +118,10 @@ impl<'a> Reconciler<'a> {
         self.buckets.watch(self.watches, &self.environment.bucket_types);
         self.objects.refresh(self.environment.has_prometheus).await?;
         let (mut resources, desired) = custom::read(&self.objects, self.options.apis());
-        let Some(desired) = desired else {
+        let Some((spec, desired)) = desired else {
             return self.without_cluster(&resources, warnings).await;
         };
-        self.with_cluster(&mut resources, &desired, warnings).await
+        self.with_cluster(&mut resources, &spec, &desired, warnings).await
     }
 
     /// It must not fail after it has written a status, which a stall would overwrite in each round.
@@ -161,14 +161,16 @@ impl<'a> Reconciler<'a> {
     async fn with_cluster(
         &mut self,
         resources: &mut [Custom],
+        spec: &spec::Cluster,
         desired: &Desired,
         warnings: &mut Warnings,
     ) -> Result<bool> {
         let Options { namespace, rook, image, .. } = self.options;
-        let asks_encryption = resources.iter().filter_map(|one| one.is_encrypted).max();
+        let asks_encryption = spec.storage.encrypted;
         let is_own = |one: &Custom| one.kind == Kind::Cluster && !one.is_duplicate;
         let mut round = Round {
             context: Context { namespace, rook: *rook, spec: &desired.cluster },
+            spec,
             desired,
             image: desired.cluster.image.as_ref().unwrap_or(image),
             environment: &self.environment,
@@ -179,25 +181,19 @@ impl<'a> Reconciler<'a> {
             connected: None,
             is_stopping: false,
             is_encrypted: asks_encryption == Some(true),
-            endpoints: resources
-                .iter()
-                .filter(|one| one.kind == Kind::ObjectStore && !one.is_duplicate)
-                .map(|one| (one.name().into(), one.endpoints.clone()))
-                .collect(),
-            tuning: resources
-                .iter()
-                .find(|one| is_own(one))
-                .map(|one| one.tuning.clone())
-                .unwrap_or_default(),
+            tuning: spec.tuning(),
             labels: self.nodes.labels()?,
-            reaches: resources.iter().filter_map(|one| one.pools(desired)).flatten().collect(),
-            scheduling: resources
+            specs: resources
                 .iter()
-                .filter(|one| !one.is_duplicate)
-                .map(|one| ((one.kind, one.name().into()), one.scheduling.clone()))
+                .filter_map(|one| Some(((one.kind, one.name().into()), one.spec.clone()?)))
+                .collect(),
+            pools: resources
+                .iter()
+                .flat_map(Custom::pools)
+                .map(|(name, pool)| (name, pool.clone()))
                 .collect(),
         };
-        if round.tuning.layout.external.enable {
+        if round.spec.external.enable {
             let is_progressing = round.reconcile_external(resources, &mut self.session).await?;
             let warn = |error| warnings.report(format!("cannot reconcile buckets: {error:#}"));
             let buckets = self.buckets.reconcile(&round).await;
@@ -231,7 +227,9 @@ impl<'a> Reconciler<'a> {
             observed.storage = Some(Storage { stoppable_nodes, ..storage.clone() });
         }
         self.outages.measure(&mut observed);
-        for cluster in resources.iter_mut().filter(|one| one.is_encrypted == Some(true)) {
+        for cluster in
+            resources.iter_mut().filter(|one| is_own(one) && asks_encryption == Some(true))
+        {
             cluster.ignored.extend(report.as_ref().and_then(Report::describe_plain_osds));
         }
 

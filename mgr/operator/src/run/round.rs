@@ -14,9 +14,7 @@ use super::objects::Objects;
 use super::{Administration, secrets};
 use crate::planner::Desired;
 use crate::render::{COMPONENT_LABEL, Context, csi};
-use crate::resources::reach::Reach;
-use crate::resources::scheduling::Scheduling;
-use crate::resources::{Endpoints, FailureDomain, Kind, Tuning};
+use crate::resources::{Kind, Tuning, spec};
 
 /// The component, and the end of the name, of the administrator's Secret. A storage cluster exists
 /// exactly as long as that Secret does.
@@ -25,6 +23,8 @@ pub const ADMIN: &str = "admin";
 /// One reconciliation of a valid `Cluster`.
 pub struct Round<'a> {
     pub context: Context<'a>,
+    /// The whole spec of the `Cluster`. `context` and `desired` have only the public views.
+    pub spec: &'a spec::Cluster,
     pub desired: &'a Desired,
     pub image: &'a str,
     pub environment: &'a Environment,
@@ -38,15 +38,14 @@ pub struct Round<'a> {
     pub is_stopping: bool,
     /// Whether new OSDs are encrypted. An invalid spec selects no disks, so it creates none.
     pub is_encrypted: bool,
-    /// By the names of the object stores.
-    pub endpoints: BTreeMap<String, Endpoints>,
+    /// The view of `spec` that [`tune`](crate::render::tune) takes.
     pub tuning: Tuning,
     /// The labels of each node.
     pub labels: BTreeMap<String, Value>,
-    /// By the names of the pools.
-    pub reaches: BTreeMap<String, (FailureDomain, Reach)>,
-    /// Of the metadata servers and the gateways, by their resource.
-    pub scheduling: BTreeMap<(Kind, String), Scheduling>,
+    /// The whole spec of each valid resource.
+    pub specs: BTreeMap<(Kind, String), spec::Any>,
+    /// The pools that those ask for, by name.
+    pub pools: BTreeMap<String, spec::Pool>,
 }
 
 impl Round<'_> {

@@ -15,13 +15,12 @@ use super::round::Round;
 use super::storage::Report;
 use crate::planner::{Layout, Observed, Workload};
 use crate::render::csi::NODES_POOL;
-use crate::resources::FailureDomain;
-use crate::resources::reach::{DOMAINS, Reach};
+use crate::resources::spec::{DOMAINS, Pool};
 
 /// The rule of `nacre stretch`.
 pub const TWO_SITES: &str = "two_sites";
 const HOST_RULE: &str = "replicated_rule";
-/// The start of the names of the rules for a [`Reach`].
+/// The start of the names of the rules for pools with a wider domain, a root or a class.
 const OWN_RULES: &str = "k8s_";
 const ROOT: &str = "default";
 
@@ -44,15 +43,12 @@ pub fn flatten(tree: Vec<osd::Node>) -> Vec<Placed> {
 }
 
 /// The command that creates the rule of a pool.
-pub fn rule_for(domain: FailureDomain, reach: &Reach) -> crush::RuleCreate {
-    let (plain, domain) = match domain {
-        FailureDomain::Host => (HOST_RULE, "host"),
-        FailureDomain::Osd => ("replicated_osd", "osd"),
-    };
-    let domain = reach.domain.as_deref().unwrap_or(domain);
-    let (root, class) = (reach.crush_root.clone(), reach.device_class.clone());
-    let name = match (&reach.domain, &root, &class) {
-        (None, None, None) => plain.into(),
+pub fn rule_for(pool: &Pool) -> crush::RuleCreate {
+    let domain = pool.failure_domain.as_str();
+    let (root, class) = (pool.crush_root.clone(), pool.device_class.clone());
+    let name = match (domain, &root, &class) {
+        ("host", None, None) => HOST_RULE.into(),
+        ("osd", None, None) => "replicated_osd".into(),
         _ => format!(
             "{OWN_RULES}{domain}_{}_{}",
             root.as_deref().unwrap_or(ROOT),
@@ -106,16 +102,16 @@ fn has_users_pools(report: &Report) -> bool {
 
 impl Round<'_> {
     pub fn is_stretched(&self) -> bool {
-        self.tuning.layout.mon.stretch_cluster.is_some()
+        self.spec.mon.stretch_cluster.is_some()
     }
 
     pub fn zone_of(&self, node: &str) -> Option<String> {
-        self.labels.get(node)?[self.tuning.layout.zone_label()].as_str().map(Into::into)
+        self.labels.get(node)?[self.spec.zone_label()].as_str().map(Into::into)
     }
 
     /// A stretch cluster has OSDs only in its two sites.
     pub fn has_site(&self, node: &str) -> bool {
-        let (stretch, zone) = (self.tuning.layout.mon.stretch_cluster.as_ref(), self.zone_of(node));
+        let (stretch, zone) = (self.spec.mon.stretch_cluster.as_ref(), self.zone_of(node));
         stretch.is_none_or(|it| {
             it.zones.iter().any(|it| !it.arbiter && Some(&it.name) == zone.as_ref())
         })
@@ -130,10 +126,7 @@ impl Round<'_> {
         };
         let is_wanted = !has_users_pools(report)
             || hosts(report).any(follows_labels)
-            || self
-                .reaches
-                .values()
-                .any(|(_, reach)| reach.domain.is_some() || reach.crush_root.is_some());
+            || self.pools.values().any(|pool| pool.is_above_hosts() || pool.crush_root.is_some());
         let at_root = hosts(report).filter(|it| it.above.values().eq([ROOT]));
         let wanted = at_root.filter_map(|it| {
             Some((it.node.name.clone(), location(self.labels.get(&it.node.name)?)))
@@ -158,7 +151,7 @@ impl Round<'_> {
 
     /// The command for a stretch cluster, unless all its hosts and monitors are in their sites.
     fn stretch(&self, seen: &Observed, report: &Report) -> Option<sites::Stretch> {
-        let zones = &self.tuning.layout.mon.stretch_cluster.as_ref()?.zones;
+        let zones = &self.spec.mon.stretch_cluster.as_ref()?.zones;
         let monitors =
             seen.monitors.iter().filter(|(name, _)| report.storage.monitors.contains_key(*name));
         let monitors: BTreeMap<_, _> = monitors
@@ -195,14 +188,13 @@ impl Round<'_> {
             format!("{site}={}", own.join(","))
         });
         let sites = [sites.next()?, sites.next()?];
-        let witness =
-            monitors.iter().find(|it| Some(it.1.as_str()) == self.tuning.layout.arbiter())?;
+        let witness = monitors.iter().find(|it| Some(it.1.as_str()) == self.spec.arbiter())?;
         is_due.then(|| sites::Stretch::new(sites, (*witness.0).clone()))
     }
 
     /// What the planner needs to know of all this.
     pub fn layout(&self, seen: &Observed, report: Option<&Report>) -> Layout {
-        let (spec, mut layout) = (&self.tuning.layout, Layout::default());
+        let (spec, mut layout) = (self.spec, Layout::default());
         for (node, labels) in &self.labels {
             let zone = self.zone_of(node);
             let allows =
@@ -225,11 +217,8 @@ impl Round<'_> {
         } else if !self.misplaced_hosts(report).is_empty() {
             layout.pools_wait_for = Some("until the hosts are in their zones".into());
         }
-        for (pool, (domain, reach)) in &self.reaches {
-            layout.pools.extend(
-                self.own_rule(pool, rule_for(*domain, reach), reach, report)
-                    .map(|it| (pool.clone(), it)),
-            );
+        for (name, pool) in &self.pools {
+            layout.pools.extend(self.own_rule(name, pool, report).map(|it| (name.clone(), it)));
         }
         layout
     }
@@ -237,10 +226,10 @@ impl Round<'_> {
     fn own_rule(
         &self,
         pool: &str,
-        mut rule: crush::RuleCreate,
-        reach: &Reach,
+        spec: &Pool,
         report: &Report,
     ) -> Option<Result<(String, u32), String>> {
+        let mut rule = rule_for(spec);
         let present = report.rules.get(pool);
         if self.is_stretched() {
             if rule.root.is_some() || rule.class.is_some() {
@@ -249,7 +238,7 @@ impl Round<'_> {
                         .into(),
                 ));
             }
-            let label = self.tuning.layout.zone_label();
+            let label = self.spec.zone_label();
             let sites = DOMAINS.iter().find(|(_, key)| *key == label).map_or("zone", |it| it.0);
             if !["host", sites].contains(&rule.failure_domain.as_deref()?) {
                 return Some(Err(format!(
@@ -258,7 +247,7 @@ impl Round<'_> {
                 )));
             }
             rule.failure_domain = Some("host".into());
-        } else if reach.is_stretched {
+        } else if spec.replicated.replicas_per_failure_domain.is_some() {
             return Some(Err(
                 "replicasPerFailureDomain needs a cluster with mon.stretchCluster".into()
             ));
@@ -296,8 +285,7 @@ impl Round<'_> {
             tracing::info!("action: move the host {name} as its labels say");
         }
         // Volumes fail over only while the CSI driver's pool works, so it must outlast a zone too.
-        let by_zone = Reach { domain: Some("zone".into()), ..Reach::default() };
-        let zones = rule_for(FailureDomain::Host, &by_zone);
+        let zones = rule_for(&Pool::across("zone"));
         let is_zone = |it: &&Placed| it.node.kind == "zone" && it.node.crush_weight > 0.0;
         let has_zones = report.tree.iter().filter(is_zone).count() >= 3;
         let wanted = if has_zones { zones.name.clone() } else { HOST_RULE.into() };

@@ -17,6 +17,7 @@ use super::round::Round;
 use crate::planner::{RETAINED, Resource, Workload, WorkloadState, store_pool};
 use crate::render::{self, DISK_ANNOTATION, NODE_ANNOTATION, UUID_ANNOTATION};
 use crate::resources::Kind;
+use crate::resources::spec::Any;
 
 /// The [`key`] of the workload with which an object is deleted.
 pub const WORKLOAD_ANNOTATION: &str = "nacre.io/workload";
@@ -99,7 +100,7 @@ impl Round<'_> {
                 } else {
                     &spec_of(filesystems, fs)?.metadata_server.resources
                 };
-                let resources = resources.as_ref().or(self.tuning.resources.mds.as_ref());
+                let resources = resources.as_ref().or(self.spec.resources.mds.as_ref());
                 let name = format!("{fs}-{letter}");
                 let mut objects = vec![render::mds(context, image, fs, &name, resources)];
                 objects.extend((*letter == 'a').then(|| render::mds_budget(context, fs)));
@@ -109,8 +110,8 @@ impl Round<'_> {
                 let gateway = &spec_of(&self.desired.stores, store)?.gateway;
                 let mut gateways = render::s3(context, image, store, &store_pool(store), gateway);
                 let mut service = render::s3_service(context, store, gateway);
-                if let Some(endpoints) = self.endpoints.get(store) {
-                    render::add_endpoints(&mut gateways, &mut service, endpoints);
+                if let Some(Any::ObjectStore(spec)) = self.whole_spec(Kind::ObjectStore, store) {
+                    render::add_endpoints(&mut gateways, &mut service, &spec.endpoints());
                 }
                 vec![gateways, service, render::s3_budget(context, store)]
             }
@@ -146,26 +147,31 @@ impl Round<'_> {
         object
     }
 
+    fn whole_spec(&self, kind: Kind, name: &str) -> Option<&Any> {
+        self.specs.get(&(kind, name.into()))
+    }
+
     /// Adds what the specs and the operator's options say of pods, beyond the released types.
     fn add_pod_settings(&self, workload: &Workload, object: &mut Value) {
-        let (layout, is_deployment) = (&self.tuning.layout, object["kind"] == "Deployment");
-        let own = |kind, name: &String| self.scheduling.get(&(kind, name.clone())).cloned();
+        let is_deployment = object["kind"] == "Deployment";
+        let general = &self.spec.placement.all;
+        let own = |kind, name: &str| match self.whole_spec(kind, name) {
+            Some(Any::Filesystem(spec)) => spec.metadata_server.placement.over(general),
+            Some(Any::ObjectStore(spec)) => spec.gateway.placement.over(general),
+            _ => general.clone(),
+        };
         let rules = match workload {
             Workload::Mon(_) | Workload::Osd(_) => None,
-            Workload::Agent => Some(layout.for_agent()),
-            Workload::Mds(fs, _) => {
-                Some(own(Kind::Filesystem, fs).unwrap_or_default().over(&layout.placement.all))
-            }
-            Workload::S3(store) => {
-                Some(own(Kind::ObjectStore, store).unwrap_or_default().over(&layout.placement.all))
-            }
-            _ => is_deployment.then(|| layout.placement.all.clone()),
+            Workload::Agent => Some(self.spec.for_agent()),
+            Workload::Mds(fs, _) => Some(own(Kind::Filesystem, fs)),
+            Workload::S3(store) => Some(own(Kind::ObjectStore, store)),
+            _ => is_deployment.then(|| general.clone()),
         };
         rules.iter().for_each(|rules| render::scheduling::schedule(object, rules));
         self.add_pull_secrets(object);
         let Some(pod) = object.pointer_mut("/spec/template/spec") else { return };
         // A controller of an earlier release would refuse an option.
-        if *workload == Workload::Csi && is_deployment && layout.restart_pods_with_dead_mounts {
+        if *workload == Workload::Csi && is_deployment && self.spec.restart_pods_with_dead_mounts {
             pod["containers"][0]["env"] = json!([{"name": "NACRE_RESTART_PODS", "value": "true"}]);
         }
     }

@@ -81,6 +81,8 @@ fn a_bad_spec_is_refused_with_the_field_and_the_remedy() {
         let filesystem = "dataPools: [{}, {}] => exactly one
             dataPools: [{erasureCoded: {dataChunks: 2, codingChunks: 1}}, {}] => exactly one
             metadataPool: {erasureCoded: {dataChunks: 2, codingChunks: 1}} => always replicated
+            metadataPool: {name: a} => spec.metadataPool.name: unknown field
+            dataPools: [{mirroring: {enabled: true}}] => spec.dataPools[0].mirroring
             dataPools: [{name: metadata}] => use another";
         assert_refused(api, Kind::Filesystem, filesystem);
         let store = "gateway: {port: 80, securePort: 443} => either port
@@ -134,6 +136,17 @@ fn a_file_system_uses_the_coded_one_of_two_data_pools() {
     assert_eq!((&*name, pool.replicated.size, profile), ("fs-data1", 4, "8+3".parse().ok()));
     assert!(parsed.ignored[0].starts_with("spec.dataPools[0]"));
     assert!(parse::<FilesystemSpec>(Api::Rook, &spec).is_err());
+}
+
+#[test]
+fn a_public_view_is_refused_if_it_would_lose_a_field() {
+    let pool = |spec| parse::<BlockPoolSpec>(Api::Nacre, &yaml(spec)).is_ok();
+    assert!(pool("{deviceClass: '', replicated: {replicasPerFailureDomain: 1}}"));
+    assert!(!pool("deviceClass: ssd") && !pool("failureDomain: rack"));
+
+    let cluster = |spec| parse::<ClusterSpec>(Api::Nacre, &yaml(spec)).is_ok();
+    assert!(cluster("{storage: {encrypted: false}, mon: {zones: []}}"));
+    assert!(!cluster("storage: {encrypted: true}") && !cluster("resources: {mds: {}}"));
 }
 
 #[test]

@@ -236,7 +236,7 @@ pub async fn reconcile(
     }
     // Then only its key, its Secret and its ConfigMap are checked, which writes nothing.
     let is_done = record.is_some() && is_applied(round, &claim, rules);
-    ensure!(!round.tuning.layout.external.enable, "an external cluster serves no bucket claims");
+    ensure!(!round.spec.external.enable, "an external cluster serves no bucket claims");
     let spec = BucketClaim::parse(&claim["spec"])?.spec;
     let limits = limits(&spec)?;
     let (claim, record) = write_record(round, kubernetes, claim, record, &spec).await?;

@@ -43,9 +43,7 @@ fn check_topic(round: &Round<'_>, object: &Value) -> Checked<Topic> {
         Err(format!("spec.endpoint.http.uri: use at most {URI_BYTES_MAX} bytes"))
     } else if scheme == "https" && endpoint.http.disable_verify_ssl {
         Err("spec.endpoint.http.disableVerifySSL: certificates are always verified; remove the field".into())
-    } else if namespace(object) != home
-        && !round.tuning.layout.allowed_topic_endpoints.contains(&server)
-    {
+    } else if namespace(object) != home && !round.spec.allowed_topic_endpoints.contains(&server) {
         // The gateways reach addresses that the topic's author may not.
         Err(format!(
             "spec.endpoint.http.uri: ask an administrator to add {server} to the cluster's \

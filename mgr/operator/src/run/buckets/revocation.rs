@@ -37,8 +37,7 @@ fn has_limited_webhooks(round: &Round<'_>, record: &Value) -> bool {
 async fn revoke(round: &Round<'_>, record: &Value) -> Result<()> {
     let (state, [namespace, name]) = (&record["spec"]["additionalState"], claim_of(record));
     let store = round.open_store(text(&state["objectStoreName"])).await?;
-    let (account, allowed) =
-        (text(&state["account"]), &round.tuning.layout.allowed_topic_endpoints);
+    let (account, allowed) = (text(&state["account"]), &round.spec.allowed_topic_endpoints);
     if has_limited_webhooks(round, record) {
         round.administration.remove_webhooks(&store, account, allowed).await?;
     }
@@ -67,7 +66,7 @@ impl Sweep {
         let all = round.objects.kubernetes.within("");
         all.list(RECORD, &claims::selector(round), &mut read).await?;
         self.failures.retain(|failed, _| due.iter().any(|record| uid(record) == failed));
-        self.allowed.clone_from(&round.tuning.layout.allowed_topic_endpoints);
+        self.allowed.clone_from(&round.spec.allowed_topic_endpoints);
         (self.next, self.due) = (Some(Instant::now() + CHECK_PERIOD), due);
         Ok(())
     }
@@ -76,7 +75,7 @@ impl Sweep {
     /// not hold up the others.
     pub async fn advance(&mut self, claims: &Mirror, round: &Round<'_>) -> Result<bool> {
         let began = Instant::now();
-        if self.allowed != round.tuning.layout.allowed_topic_endpoints
+        if self.allowed != round.spec.allowed_topic_endpoints
             || (self.due.is_empty() && self.next.is_none_or(|at| at < began))
         {
             self.begin(claims, round).await?;

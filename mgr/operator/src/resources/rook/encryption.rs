@@ -1,22 +1,10 @@
-//! `spec.storage.encrypted`, for which the released `StorageSpec` has no place.
+//! Translates Rook's settings for encrypted disks into `spec.storage.encrypted`.
 
 use serde_json::{Value, json};
 
 use super::Invalid;
 
 const FIELD: &str = "encrypted";
-
-pub(super) fn take(spec: &mut Value) -> Result<Option<bool>, Invalid> {
-    let given = spec.get_mut("storage").and_then(|it| it.as_object_mut()?.remove(FIELD));
-    let invalid = || Invalid::at("spec.storage.encrypted", "must be true or false");
-    given.map(|given| given.as_bool().ok_or_else(invalid)).transpose()
-}
-
-pub(super) fn describe(schema: &mut Value) {
-    let text = "Encrypt the disks of new OSDs with LUKS2. By default, they are if any OSD is.";
-    schema["properties"]["storage"]["properties"][FIELD] =
-        json!({"type": "boolean", "description": text});
-}
 
 /// Rook has the setting for each node and disk. Here it holds for all, because any disk can get a
 /// replica of any object.
@@ -33,7 +21,7 @@ pub(super) fn translate(spec: &mut Value) -> Result<(), Invalid> {
     collect(storage, &mut found);
     let sets = storage.get_mut("storageClassDeviceSets").and_then(Value::as_array_mut);
     found.extend(sets.into_iter().flatten().filter_map(|set| set.as_object_mut()?.remove(FIELD)));
-    if found.iter().all(super::rook::is_off) {
+    if found.iter().all(super::is_off) {
         if found.iter().any(|it| *it == "false") && storage.get(FIELD).is_none() {
             storage[FIELD] = false.into();
         }
