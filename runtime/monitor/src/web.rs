@@ -1,16 +1,16 @@
 //! A monitor's TCP port: the dashboard, metrics, hosts that join, and sessions without UDP.
 //!
-//! It is served by a thread of its own, so that no request delays Raft. That thread also starts
-//! the runs of snapshot schedules and jobs.
+//! It is served by a thread of its own, so that no request delays Raft. The scheduler shares
+//! that thread.
 
 pub mod certificates;
 mod handle;
-mod jobs;
 mod login;
-mod schedules;
 mod viewers;
 
 pub use handle::{MonHandle, SharedMon};
+pub(crate) use login::issue;
+pub(crate) use viewers::Incarnation;
 
 use crate::metrics::Routes;
 use certificates::Certificates;
@@ -93,8 +93,7 @@ pub fn start(
             }),
         );
         spawn_local(server.clone().listen(listen, bound));
-        spawn_local(schedules::run_forever(server.mon.clone()));
-        spawn_local(jobs::run_forever(server.mon.clone()));
+        spawn_local(crate::scheduler::run_forever(server.mon.clone()));
         let slots = Arc::new(Semaphore::new(COMMANDS_MAX));
         while let Some(local) = commands.recv().await {
             let (slot, server) = (slots.clone().acquire_owned().await, server.clone());
