@@ -43,6 +43,8 @@ pub mod plan;
 pub mod pool;
 pub mod qos;
 pub mod redact;
+#[doc(hidden)]
+pub mod retention;
 pub mod s3;
 pub mod schedule;
 pub mod sites;

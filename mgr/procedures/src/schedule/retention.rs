@@ -1,10 +1,8 @@
 //! The names of scheduled snapshots, and which of them have expired.
-//!
-//! The rules count snapshots, never their age: after an outage or a wrong clock, a run still
-//! removes only what its new snapshot displaces.
 
+use nacre_admin::retention::Keep;
 use nacre_admin::schedule::Add;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;
 use time::{Date, OffsetDateTime, PrimitiveDateTime};
@@ -27,16 +25,14 @@ pub fn expired(rules: &Add, current: &str, names: impl Iterator<Item = String>) 
     let past = names.filter(|name| name.as_str() <= current);
     let own: BTreeMap<String, Date> =
         past.filter_map(|name| date(&name).map(|date| (name, date))).collect();
-    let mut kept: BTreeSet<&String> = own.keys().rev().take(rules.keep as usize).collect();
-    let mut keep_last_of = |count: u64, period: fn(Date) -> i32| {
-        let mut seen = BTreeSet::new();
-        let last = own.iter().rev().filter(|(_, date)| seen.insert(period(**date)));
-        kept.extend(last.take(count as usize).map(|(name, _)| name));
+
+    let keep = Keep {
+        newest: rules.keep,
+        daily: rules.keep_daily,
+        weekly: rules.keep_weekly,
+        monthly: rules.keep_monthly,
     };
-    keep_last_of(rules.keep_daily, Date::to_julian_day);
-    // Julian day 0 is a Monday.
-    keep_last_of(rules.keep_weekly, |date| date.to_julian_day() / 7);
-    keep_last_of(rules.keep_monthly, |date| date.year() * 12 + date.month() as i32);
+    let kept = keep.select(&Vec::from_iter(own.iter().rev().map(|(name, date)| (name, *date))));
     own.keys().filter(|name| !kept.contains(name)).cloned().collect()
 }
 
