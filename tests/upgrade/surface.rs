@@ -16,42 +16,73 @@ const COMMANDS: &str = include_str!("commands.txt");
 /// What `--help` shows of a program.
 #[derive(Default)]
 struct Surface {
-    /// Commands, and their flags with the number of values.
+    /// Commands, and their flags with the number of values. Both include their aliases.
     offered: BTreeSet<String>,
-    /// By command, the flags that must be given, and the number of arguments that must and may be.
-    needed: BTreeMap<String, (BTreeSet<String>, usize, usize)>,
+    needed: BTreeMap<String, Needed>,
+}
+
+/// What a command must be given.
+#[derive(Default)]
+struct Needed {
+    /// The names of each required flag.
+    flags: Vec<Vec<String>>,
+    arguments_min: usize,
+    arguments_max: usize,
+}
+
+/// The entries of a help text, each with its heading and joined into one line.
+fn entries(help: &str) -> Vec<(&str, String)> {
+    let (mut heading, mut entries) = ("", Vec::<(&str, String)>::new());
+    for line in help.lines().filter(|line| !line.trim().is_empty()) {
+        let (indent, text) = (line.len() - line.trim_start().len(), line.trim());
+        let is_long_flag = heading == "Options:" && indent == 6 && text.starts_with('-');
+        if indent == 0 {
+            heading = text;
+        } else if indent == 2 || is_long_flag {
+            entries.push((heading, format!("{text}  ")));
+        } else if let Some((_, entry)) = entries.last_mut() {
+            *entry = format!("{entry}{text} ");
+        }
+    }
+    entries
+}
+
+fn aliases(entry: &str) -> Vec<&str> {
+    let list = entry.split_once("[alias").and_then(|(_, rest)| rest.split([':', ']']).nth(1));
+    list.map_or(Vec::new(), |list| list.split(',').map(str::trim).collect())
 }
 
 fn read_help(program: &Path, words: &str, surface: &mut Surface) -> Result<()> {
     let help = run(Command::new(program).args(words.split_whitespace()).arg("--help"))?;
-    let (mut section, mut needed) = ("", (BTreeSet::new(), 0, 0));
-    for line in help.lines() {
-        let (indent, text) = (line.len() - line.trim_start().len(), line.trim());
-        let head = text.split("  ").next().unwrap_or_default();
-        match (indent, section) {
-            (0, _) if text.starts_with("Usage:") => {
-                needed
-                    .0
-                    .extend(text.split(' ').filter(|word| word.starts_with('-')).map(String::from));
+    let usage = help.lines().find(|line| line.starts_with("Usage:")).context("no usage")?;
+    let mut needed = Needed::default();
+    for (heading, entry) in entries(&help) {
+        let head = entry.split("  ").next().unwrap_or_default();
+        match heading {
+            "Arguments:" => {
+                needed.arguments_min += usize::from(head.starts_with('<'));
+                needed.arguments_max += if head.ends_with("...") { 100 } else { 1 };
             }
-            (0, _) if !text.is_empty() => section = text,
-            (2, "Commands:") if head != "help" => {
-                let command = format!("{words} {head}");
-                read_help(program, &command, surface)?;
-                surface.offered.insert(command);
-            }
-            (2, "Arguments:") => {
-                needed.1 += usize::from(head.starts_with('<'));
-                needed.2 += if head.ends_with("...") { 100 } else { 1 };
-            }
-            (2 | 6, "Options:") if head.starts_with('-') => {
+            "Options:" => {
                 let values = head.matches('<').count();
                 let flags = head.split([' ', ',']).filter(|word| word.starts_with('-'));
-                surface
-                    .offered
-                    .extend(flags.map(|flag| format!("{words} {flag} ({values} values)")));
+                let flags = Vec::from_iter(flags.chain(aliases(&entry)).map(String::from));
+                let offered = flags.iter().map(|flag| format!("{words} {flag} ({values} values)"));
+                surface.offered.extend(offered);
+                if usage.split(' ').any(|word| flags.iter().any(|flag| flag == word)) {
+                    needed.flags.push(flags);
+                }
             }
-            _ => {}
+            "Examples:" | "Spellings:" => {}
+            // Every other heading is that of a group of commands.
+            _ if head == "help" => {}
+            _ => {
+                for name in [head].into_iter().chain(aliases(&entry)) {
+                    let command = format!("{words} {name}");
+                    read_help(program, &command, surface)?;
+                    surface.offered.insert(command);
+                }
+            }
         }
     }
     surface.needed.insert(words.into(), needed);
@@ -67,13 +98,23 @@ fn surface(program: &Path) -> Result<Surface> {
 #[test]
 fn no_command_or_flag_of_a_release_is_gone() -> Result<()> {
     let new = surface(&nacre())?;
+    let reference = include_str!("../../docs/reference/cli.md").lines();
+    for words in reference.filter_map(|line| line.split_once("## nacre ")).map(|it| it.1) {
+        assert!(new.offered.contains(&format!(" {words}")), "help does not lead to '{words}'");
+    }
+
     for release in releases::built() {
         let old = surface(&release.program)?;
         assert!(old.offered.contains(" image create --size (1 values)"));
         let mut broken: Vec<String> = old.offered.difference(&new.offered).cloned().collect();
-        for (command, (flags, least, most)) in &old.needed {
-            let holds = |now: &(BTreeSet<String>, usize, usize)| {
-                now.0.is_subset(flags) && now.1 <= *least && now.2 >= *most
+        for (command, before) in &old.needed {
+            let was_needed = |names: &Vec<String>| {
+                before.flags.iter().any(|old| old.iter().all(|name| names.contains(name)))
+            };
+            let holds = |now: &Needed| {
+                now.flags.iter().all(was_needed)
+                    && now.arguments_min <= before.arguments_min
+                    && now.arguments_max >= before.arguments_max
             };
             if !new.needed.get(command).is_some_and(holds) {
                 broken.push(format!("{command} takes other arguments"));
