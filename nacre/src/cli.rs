@@ -14,8 +14,6 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-pub(crate) use nacre_console::examples;
-
 /// Help lists the global options after those of a command.
 const AFTER_OWN_OPTIONS: usize = 900;
 
@@ -30,8 +28,9 @@ pub struct Cli {
     /// Print JSON, with Ceph's field names.
     #[arg(long, display_order = AFTER_OWN_OPTIONS, global = true)]
     json: bool,
-    /// Seconds to wait for the cluster before a request fails.
-    #[arg(long, display_order = AFTER_OWN_OPTIONS, global = true, default_value_t = 30.0, value_name = "SECONDS", value_parser = seconds)]
+    /// How long to wait for the cluster before a request fails. A bare number means seconds.
+    #[arg(long, display_order = AFTER_OWN_OPTIONS, global = true)]
+    #[arg(default_value = "30s", value_name = "DURATION", value_parser = seconds)]
     timeout: f64,
     #[command(subcommand)]
     command: Command,
@@ -43,13 +42,11 @@ enum Command {
     ///
     /// Starts a monitor and one OSD for each disk, and writes the administrator's credential file.
     /// Add more hosts with `nacre host add`.
-    #[command(after_help = examples!("nacre init --disk /dev/nvme1n1 --disk /dev/nvme2n1"))]
     Init(host::InitArgs),
     /// Add this host, or more of its disks, to a cluster.
     ///
     /// Starts one OSD for each disk. A disk that holds an OSD of this cluster is taken over with
     /// its data. Also starts a monitor if the cluster has fewer than three and the token allows it.
-    #[command(after_help = examples!("nacre join TOKEN --disk /dev/nvme1n1"))]
     Join(host::JoinArgs),
     /// Rebuild a monitor after all monitors are lost permanently.
     ///
@@ -57,12 +54,13 @@ enum Command {
     /// It starts the machine's OSDs,
     /// takes the monitors' state from the copy that they keep, and takes the newest osdmap
     /// from all OSDs. Running clients and their credential files keep working.
+    ///
+    /// To get data back from a backup, use `nacre restore`.
     Recover(host::recover::RecoverArgs),
     /// Check whether this host and its disks are fit for Nacre.
     ///
     /// Changes nothing, and works before and after `init` or `join`, whose options it takes. Each
     /// line is good, doubtful or bad. The exit status is 1 if one is bad.
-    #[command(after_help = examples!("nacre check --disk /dev/nvme1n1"))]
     Check(host::MachineArgs),
     /// Manage join tokens and this host's daemons.
     #[command(subcommand)]
@@ -73,10 +71,8 @@ enum Command {
     /// Show cluster health, capacity and I/O.
     Status(admin::status::StatusArgs),
     /// Show the health checks that fail.
-    #[command(after_help = examples!("nacre health detail"))]
     Health(admin::status::HealthArgs),
     /// Print login links for the web dashboard, or serve it on this host.
-    #[command(after_help = examples!("nacre dashboard", "nacre dashboard --local"))]
     Dashboard(dashboard::DashboardArgs),
     /// Show the cluster's capacity and each pool's usage.
     Df,
@@ -95,7 +91,6 @@ enum Command {
     #[command(subcommand)]
     Explain(admin::explain::ExplainCommand),
     /// Break down the latency of a pool or image by stage and OSD.
-    #[command(after_help = examples!("nacre why-slow rbd/vm1 --seconds 60"))]
     WhySlow(admin::slow::WhySlowArgs),
     /// Show I/O load and latency by client and image.
     Top(admin::slow::TopArgs),
@@ -115,15 +110,15 @@ enum Command {
     #[command(subcommand)]
     Crush(admin::crush::CrushCommand),
     /// Spread the cluster over two sites, or two hosts, so that it survives the loss of either.
-    #[command(after_help = examples!("nacre stretch --site a=h1,h2 --site b=h3,h4 --witness h5"))]
     Stretch(host::sites::StretchArgs),
     /// List stored plans and recent changes of placement.
     Plans,
     /// Carry out a plan that `--plan` has stored, unless it is stale.
-    #[command(after_help = examples!("nacre osd out osd.3 --plan", "nacre apply 7"))]
     Apply(admin::plan::ApplyArgs),
     /// Undo a change of placement, so that every PG returns to the OSDs that it had.
-    #[command(after_help = examples!("nacre revert", "nacre revert 7 --plan"))]
+    ///
+    /// The contents of images and files do not change. To return those to a snapshot, use `nacre
+    /// image snap rollback` or `nacre fs subvolume snapshot rollback`.
     Revert(admin::plan::RevertArgs),
     /// Show and change cluster-wide settings.
     #[command(subcommand)]
@@ -153,6 +148,9 @@ enum Command {
     #[command(subcommand)]
     Backup(nacre_backup::BackupCommand),
     /// Restore a file, an image or the whole cluster from a backup.
+    ///
+    /// If only the monitors are lost, `nacre recover` rebuilds them without a backup. To undo a
+    /// change of placement, use `nacre revert`.
     Restore(nacre_backup::RestoreArgs),
     /// Mirror images and subvolumes to another cluster, and fail over to it.
     #[command(subcommand)]
@@ -163,13 +161,11 @@ enum Command {
     /// Show the cluster log.
     Log(admin::status::LogArgs),
     /// Show who changed what, and when.
-    #[command(after_help = examples!("nacre audit --who client.admin --since 2h"))]
     Audit(support::audit::AuditArgs),
     /// List, show and archive the crash reports of daemons and gateways.
     #[command(subcommand)]
     Crash(crash::CrashCommand),
     /// Collect maps, logs, metrics and crash reports into one archive, without secrets.
-    #[command(after_help = examples!("nacre support-bundle -o bundle.tar.gz"))]
     SupportBundle(BundleArgs),
     /// Set up Prometheus for this cluster, or print its metrics.
     #[command(subcommand)]
@@ -212,14 +208,13 @@ enum Command {
     /// for zsh to ~/.zshrc, or `nacre completions fish | source` to config.fish.
     Completions(crate::completions::CompletionsArgs),
     /// Write a man page for each command.
-    #[command(after_help = examples!("nacre man-pages /usr/local/share/man/man1"))]
     ManPages(crate::man_pages::ManPagesArgs),
 }
 
 fn seconds(text: &str) -> Result<f64, String> {
-    match text.parse() {
-        Ok(seconds) if (0.1..=86_400.0).contains(&seconds) => Ok(seconds),
-        _ => Err("write a number of seconds between 0.1 and 86400".into()),
+    match nacre_console::times::fractional_seconds(text)? {
+        seconds if (0.1..=86_400.0).contains(&seconds) => Ok(seconds),
+        _ => Err("it must be between 100ms and 1d".into()),
     }
 }
 

@@ -3,7 +3,6 @@
 mod systemd;
 
 use crate::admin::Context;
-use crate::cli::examples;
 use crate::output;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
@@ -16,7 +15,6 @@ use std::path::PathBuf;
 #[derive(Subcommand)]
 pub enum CrashCommand {
     /// List crash reports, the oldest first.
-    #[command(after_help = examples!("nacre crash ls --new", "nacre crash ls --local"))]
     Ls {
         /// List only reports that are not archived.
         #[arg(long, conflicts_with_all = ["local", "dir"])]
@@ -33,7 +31,6 @@ pub enum CrashCommand {
         source: Source,
     },
     /// Acknowledge reports, so that they no longer raise RECENT_CRASH.
-    #[command(after_help = examples!("nacre crash archive --all"))]
     Archive {
         /// Report ID from `nacre crash ls`.
         #[arg(required_unless_present = "all")]

@@ -9,6 +9,7 @@ mod cpu;
 mod crash;
 mod daemon;
 mod dashboard;
+mod help;
 mod job;
 mod man_pages;
 mod memory;
@@ -17,12 +18,13 @@ mod prometheus;
 #[cfg(test)]
 mod reference;
 mod schedule;
+mod spelling;
 mod support;
 mod units;
 
 use admin::fs::helper;
+use clap::FromArgMatches as _;
 use clap::error::ErrorKind;
-use clap::{CommandFactory as _, FromArgMatches as _};
 use nacre_console::{output, sentence};
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -42,7 +44,7 @@ fn main() -> ExitCode {
     if helper::is_called(arguments.next().as_ref()) {
         return failed(&helper::run(arguments));
     }
-    let matches = cli::Cli::command().try_get_matches().unwrap_or_else(|error| {
+    let matches = spelling::parse(std::env::args_os().collect()).unwrap_or_else(|error| {
         let unknown =
             matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
         let args: Vec<_> = std::env::args_os().collect();

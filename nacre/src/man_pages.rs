@@ -1,8 +1,7 @@
 //! `nacre man-pages`: one man page for each command, from its help text.
 
-use crate::cli::Cli;
 use anyhow::Context as _;
-use clap::{Args, Command, CommandFactory as _};
+use clap::{Args, Command};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
 use std::path::{Path, PathBuf};
@@ -15,8 +14,7 @@ pub struct ManPagesArgs {
 
 impl ManPagesArgs {
     pub fn run(self) -> anyhow::Result<()> {
-        let mut root = Cli::command().disable_help_subcommand(true);
-        root.build();
+        let root = crate::help::documented(|root| root.disable_help_subcommand(true));
         std::fs::create_dir_all(&self.dir)
             .and_then(|()| write_pages(&root, &self.dir))
             .with_context(|| format!("cannot write man pages to {}", self.dir.display()))

@@ -3,7 +3,6 @@
 mod administration;
 
 use crate::admin::Context;
-use crate::cli::examples;
 use crate::output::Format;
 use anyhow::{Context as _, ensure};
 use clap::builder::NonEmptyStringValueParser;
@@ -28,7 +27,6 @@ pub enum OperatorCommand {
     /// this command in a pod.
     Run(Box<RunArgs>),
     /// Print the CustomResourceDefinitions as YAML.
-    #[command(after_help = examples!("nacre operator crds --rook"))]
     Crds {
         /// Print those of ceph.rook.io instead of nacre.io.
         #[arg(long)]
@@ -54,7 +52,6 @@ pub enum OperatorCommand {
     /// Convert Rook's resources and storage classes to Nacre's, and print them as YAML.
     ///
     /// A comment names each dropped field. This converts no data.
-    #[command(after_help = examples!("nacre operator convert cluster.yaml"))]
     Convert {
         /// YAML file, or `-` for standard input.
         file: PathBuf,

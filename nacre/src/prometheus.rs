@@ -1,7 +1,6 @@
 //! `nacre prometheus`: the configuration for a Prometheus server, and the metrics without one.
 
 use crate::admin::Context;
-use crate::cli::examples;
 use crate::output;
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
@@ -24,9 +23,6 @@ pub enum PrometheusCommand {
     /// It contains a token that can only read metrics; `nacre auth rm ENTITY` revokes it. The
     /// configuration refers to the cluster's CA certificate and to the alert rules, which this
     /// command writes to --dir.
-    #[command(after_help = examples!(
-        "nacre prometheus config --dir /etc/prometheus",
-    ))]
     Config(ConfigArgs),
     /// Print the current metrics of all daemons and gateways. Works without a quorum.
     Metrics,

@@ -3,8 +3,8 @@
 //!
 //! A test fails when its page is stale. With `NACRE_UPDATE_DOCS=1` it rewrites the page instead.
 
-use crate::cli::Cli;
-use clap::{Arg, ArgAction, Command, CommandFactory as _, Parser as _};
+use crate::help::{GROUPS, documented};
+use clap::{Arg, ArgAction, Command};
 use nacre_mon::options::{Kind, OPTIONS};
 use std::path::Path;
 
@@ -15,6 +15,9 @@ const CLI_INTRO: &str = "\
 
 This page has the same texts as `nacre COMMAND --help`. An option that is listed for `nacre` or for
 a group of commands applies to every command below it.
+
+These spellings work in every command. The forms of earlier releases keep their meaning, such as
+`FS NAME`, `--subvolume NAME`, or a bare number where an option took one.
 ";
 
 const CONFIGURATION_INTRO: &str = "\
@@ -43,18 +46,17 @@ const HEALTH_INTRO: &str = "\
 ";
 
 /// A command that `--help` shows.
-struct Entry {
+pub struct Entry {
     /// What a user types, such as `nacre osd tree`.
-    path: String,
-    command: Command,
+    pub path: String,
+    pub command: Command,
     /// Without hidden arguments, `--help`, `--version` and the global options of its parents.
-    arguments: Vec<Arg>,
+    pub arguments: Vec<Arg>,
 }
 
 /// All visible commands, each before its subcommands. The first is `nacre` itself.
-fn entries() -> Vec<Entry> {
-    let mut root = Cli::command().disable_help_subcommand(true);
-    root.build();
+pub fn entries() -> Vec<Entry> {
+    let root = documented(|root| root.disable_help_subcommand(true));
     let mut entries = Vec::new();
     collect(&root, None, "nacre", &mut entries);
     entries
@@ -81,10 +83,10 @@ fn sentence(text: Option<&clap::builder::StyledStr>) -> String {
     if text.is_empty() || text.ends_with('.') { text } else { format!("{text}.") }
 }
 
-/// The lines of shell that `examples!` was given.
-fn example_lines(command: &Command) -> Vec<String> {
-    let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-    text.lines().filter_map(|line| line.strip_prefix("  ")).map(String::from).collect()
+/// The section at the end of a command's help, if it has this heading.
+pub fn closing_section(command: &Command, heading: &str) -> Option<String> {
+    let text = command.get_after_help()?.to_string();
+    Some(text.strip_prefix(heading)?.replace("\n  ", "\n").trim_start().into())
 }
 
 fn code_list<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
@@ -112,6 +114,9 @@ fn argument_row(arg: &Arg) -> String {
     {
         text += &format!(" Default: `{}`.", default.to_string_lossy());
     }
+    for alias in arg.get_visible_aliases().unwrap_or_default() {
+        text += &format!(" Alias: `--{alias}`.");
+    }
     if let Some(variable) = arg.get_env() {
         text += &format!(" Environment: `{}`.", variable.to_string_lossy());
     }
@@ -123,26 +128,30 @@ fn command_section(entry: &Entry) -> String {
     let heading = if path.split(' ').count() <= 2 { "##" } else { "###" };
     let about = sentence(command.get_long_about().or(command.get_about()));
     let mut text = format!("\n{heading} {path}\n\n{about}\n");
+    text.extend(command.get_visible_aliases().map(|alias| format!("\nAlias: `{alias}`.\n")));
     if !arguments.is_empty() {
         let usage = command.clone().render_usage().to_string();
         text += &format!("\n`{}`\n", usage.trim_start_matches("Usage:").trim());
         text += "\n| Argument | Description |\n|---|---|\n";
         text.extend(arguments.iter().map(argument_row));
     }
-    let examples = example_lines(command);
-    if !examples.is_empty() {
-        text += &format!("\n```sh\n{}\n```\n", examples.join("\n"));
+    if let Some(examples) = closing_section(command, "Examples:") {
+        text += &format!("\n```sh\n{examples}\n```\n");
     }
     text
 }
 
 fn cli_page() -> String {
     let entries = entries();
-    let mut page = format!("{CLI_INTRO}\n| Command | Purpose |\n|---|---|\n");
-    for Entry { path, command, .. } in &entries {
-        if path.split(' ').count() == 2 {
-            let link = format!("[`{path}`](#{})", path.replace(' ', "-"));
-            page += &table_row(&[&link, &sentence(command.get_about())]);
+    let root = &entries[0].command;
+    let spellings = closing_section(root, "Spellings:").unwrap();
+    let (table, note) = spellings.split_once("\n\n").unwrap();
+    let mut page = format!("{CLI_INTRO}\n```text\n{table}\n```\n\n{note}\n");
+    for (heading, names) in GROUPS {
+        page += &format!("\n| {heading} | |\n|---|---|\n");
+        for name in *names {
+            let about = sentence(root.find_subcommand(name).and_then(Command::get_about));
+            page += &table_row(&[&format!("[`nacre {name}`](#nacre-{name})"), &about]);
         }
     }
     page.extend(entries.iter().map(command_section));
@@ -188,18 +197,6 @@ fn check_page(name: &str, text: &str) {
     assert!(is_current, "docs/reference/{name} is stale. Regenerate it with: {REGENERATE}");
 }
 
-/// Splits a line of shell whose only syntax is spaces and single quotes.
-fn shell_words(line: &str) -> Vec<&str> {
-    let mut words = Vec::new();
-    for (index, part) in line.split('\'').enumerate() {
-        match index % 2 {
-            0 => words.extend(part.split_whitespace()),
-            _ => words.push(part),
-        }
-    }
-    words
-}
-
 #[test]
 fn the_cli_page_is_current() {
     check_page("cli.md", &cli_page());
@@ -226,22 +223,4 @@ fn every_command_and_argument_has_a_help_text() {
         }
     }
     assert!(missing.is_empty(), "these need a doc comment: {missing:#?}");
-}
-
-#[test]
-fn every_example_parses() {
-    let mut parsed = 0;
-    for Entry { path, command, .. } in entries() {
-        let lines = example_lines(&command);
-        for line in &lines {
-            assert!(line.len() <= 78, "'{path} --help' would wrap this example: {line}");
-        }
-        for line in lines.join("\n").replace("\\\n", " ").lines() {
-            if let Err(error) = Cli::try_parse_from(shell_words(line)) {
-                panic!("an example of '{path}' does not parse: {line}\n{error}");
-            }
-            parsed += 1;
-        }
-    }
-    assert!(parsed > 0, "no example was found");
 }

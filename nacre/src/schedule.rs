@@ -1,7 +1,6 @@
 //! `nacre schedule`: periodic snapshots of images, subvolumes and directories.
 
 use crate::admin::Context;
-use crate::cli::examples;
 use crate::support::times;
 use anyhow::Context as _;
 use clap::{ArgGroup, Args, Subcommand};
@@ -10,14 +9,16 @@ use nacre_admin::schedule::{Add, Ls, Rm, Target};
 use nacre_client::fs::layout::ROOT;
 use nacre_client::fs::tree::Tree;
 use nacre_client::{Cluster, ErrorCode, OpError};
+use nacre_console::names::{self, Named};
 use nacre_console::run_new_command;
 use nacre_procedures::schedule::run::all_due;
 use nacre_volumes::opening::beside_others;
 
+const KINDS: &[&str] = &["image", "subvolume", "fs"];
+
 #[derive(Subcommand)]
 pub enum ScheduleCommand {
     /// Take snapshots at an interval, and remove old ones. Replaces the target's schedule.
-    #[command(after_help = examples!("nacre schedule add --image rbd/db --every 1h --keep 24 --keep-daily 7"))]
     Add {
         #[command(flatten)]
         target: TargetArgs,
@@ -25,7 +26,8 @@ pub enum ScheduleCommand {
         #[arg(long, value_name = "DURATION", value_parser = minutes)]
         every: u64,
         /// Number of newest snapshots to keep.
-        #[arg(long, value_name = "COUNT")]
+        #[arg(long = "keep-last", visible_alias = "keep", value_name = "COUNT")]
+        #[arg(value_parser = times::not_a_duration::<u64>)]
         keep: u64,
         /// Also keep the last snapshot of this many days (UTC).
         #[arg(long, value_name = "COUNT", default_value_t = 0)]
@@ -46,8 +48,11 @@ pub enum ScheduleCommand {
 }
 
 #[derive(Args)]
-#[command(group(ArgGroup::new("target").required(true).args(["image", "subvolume", "fs"])))]
+#[command(group(ArgGroup::new("target").required(true).arg("named").args(KINDS)))]
 pub struct TargetArgs {
+    /// image:POOL/IMAGE, subvolume:FS/NAME or fs:FS, in place of its option.
+    #[arg(value_name = "KIND:NAME", value_parser = names::one_of(KINDS))]
+    named: Option<Named>,
     /// The image, as POOL/IMAGE or POOL/NAMESPACE/IMAGE.
     #[arg(long, value_name = "POOL/IMAGE")]
     image: Option<String>,
@@ -66,6 +71,7 @@ impl ScheduleCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             ScheduleCommand::Add { target, every, keep, keep_daily, keep_weekly, keep_monthly } => {
+                let target = target.with_named()?;
                 let (name, target) = (target.name(), Word(target.resolve(context)?));
                 let add = Add {
                     target,
@@ -79,7 +85,7 @@ impl ScheduleCommand {
                 run_new_command(context, &add)
             }
             ScheduleCommand::Ls => run_new_command(context, &Ls {}),
-            ScheduleCommand::Rm(target) => remove(context, &target),
+            ScheduleCommand::Rm(target) => remove(context, &target.with_named()?),
             ScheduleCommand::Run => {
                 let options = beside_others("schedule run");
                 context.with_cluster(async |cluster| all_due(cluster, &options).await)
@@ -106,6 +112,18 @@ fn remove(context: &Context, target: &TargetArgs) -> anyhow::Result<()> {
 }
 
 impl TargetArgs {
+    /// Moves KIND:NAME into the option of its kind.
+    fn with_named(mut self) -> anyhow::Result<TargetArgs> {
+        match self.named.take() {
+            Some(Named { kind: "image", name }) => self.image = Some(name),
+            Some(Named { kind: "subvolume", name }) => self.subvolume = Some(name),
+            Some(Named { name, .. }) => self.fs = Some(name),
+            None => {}
+        }
+        anyhow::ensure!(self.image.is_none() || self.path.is_none(), "an image has no --path");
+        Ok(self)
+    }
+
     fn path(&self) -> &str {
         self.image
             .as_deref()
@@ -127,7 +145,8 @@ impl TargetArgs {
 
     fn resolve(&self, context: &Context) -> anyhow::Result<Target> {
         let parts = self.fs.as_deref().map(|fs| (fs, "")).or(self.path().rsplit_once('/'));
-        let (parent, name) = parts.context("write --image POOL/IMAGE or --subvolume FS/NAME")?;
+        let (parent, name) =
+            parts.context("write an image as POOL/IMAGE, and a subvolume as FS/NAME")?;
         context.with_cluster(async |cluster: Cluster| {
             if self.image.is_none() {
                 let tree = Tree::find(&cluster, parent, self.fs.is_none().then_some(name)).await?;
@@ -146,8 +165,5 @@ impl TargetArgs {
 }
 
 fn minutes(text: &str) -> Result<u64, String> {
-    match times::seconds(text)? {
-        seconds if seconds % 60 == 0 => Ok(seconds / 60),
-        _ => Err("the interval must be a whole number of minutes".into()),
-    }
+    times::count(text, times::MINUTES)
 }

@@ -32,7 +32,8 @@ pub fn warn_if_bare(size: &str) {
     );
 }
 
-/// A size is an argument with the value name SIZE that parses to a `u64` or an [`ImageSize`].
+/// A size is an argument with the value name SIZE or RATE that parses to a `u64` or an
+/// [`ImageSize`].
 fn bare_sizes(matches: &ArgMatches) -> Vec<String> {
     let (mut words, mut given) = (Vec::new(), matches);
     while let Some((word, inner)) = given.subcommand() {
@@ -43,7 +44,9 @@ fn bare_sizes(matches: &ArgMatches) -> Vec<String> {
         let root = crate::cli::Cli::command();
         let command = words.iter().try_fold(&root, |command, word| command.find_subcommand(word));
         let argument = command.and_then(|one| one.get_arguments().find(|one| one.get_id() == id));
-        argument.and_then(clap::Arg::get_value_names).is_some_and(|names| names == ["SIZE"])
+        argument
+            .and_then(clap::Arg::get_value_names)
+            .is_some_and(|names| names == ["SIZE"] || names == ["RATE"])
     };
     let mut sizes = Vec::new();
     for id in given.ids().map(clap::Id::as_str) {
@@ -116,6 +119,7 @@ mod tests {
             "dev up --dir a --size 20 --osds 3",
             "osd format --dir a --size 20",
             "init --index-size 20",
+            "mirror peer set rbd --rate 20 --every 5s",
         ] {
             assert_eq!(found(line), ["20"], "{line}");
         }

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use nacre_admin::job::{self, Kind, LsRemotes, RmRemote};
 use nacre_admin::text::{human_bytes, printable, utc};
 use nacre_client::Cluster;
-use nacre_console::{Context, examples, explain_old_leader, output};
+use nacre_console::{Context, explain_old_leader, output};
 use nacre_s3_client::{AccessArgs, split_url};
 use nacre_transfer::files::Input;
 use serde_json::{Value, json};
@@ -24,9 +24,6 @@ pub enum BackupCommand {
     #[command(subcommand)]
     Repo(RepoCommand),
     /// Back up now, on this host. Only what has changed since the last such run is read.
-    #[command(after_help = examples!(
-        "nacre backup run vault", "nacre backup run vault image:rbd/db bucket:photos",
-    ))]
     Run {
         /// The repository's name.
         repository: String,
@@ -45,9 +42,6 @@ pub enum BackupCommand {
         limit: RateLimit,
     },
     /// Back up at an interval, remove old backups, and verify and prune the repository daily.
-    #[command(after_help = examples!(
-        "nacre backup schedule vault --name nightly --every 1d --keep 14",
-    ))]
     Schedule(Schedule),
     /// List the backups in a repository, or what one of them contains and lacks.
     Ls {
@@ -93,9 +87,6 @@ pub enum BackupCommand {
 #[derive(Subcommand)]
 pub enum RepoCommand {
     /// Add a restic repository, and create it if there is none. Repeat this to store new keys.
-    #[command(after_help = examples!(
-        "nacre backup repo add vault s3:https://HOST/BUCKET --password-file password",
-    ))]
     Add(AddArgs),
     /// List the repositories.
     Ls,
@@ -121,15 +112,16 @@ pub struct AddArgs {
 
 #[derive(Args, Default)]
 pub struct RateLimit {
-    /// Transfer at most this much per second to and from the repository, such as 50M. 0 is no limit.
-    #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
+    /// Transfer at most this much per second to and from the repository, such as 50M, or `none`.
+    #[arg(long = "bandwidth", visible_alias = "rate-limit")]
+    #[arg(value_name = "RATE", value_parser = parse_rate)]
     pub rate_limit: Option<u64>,
 }
 
 fn parse_rate(text: &str) -> Result<u64, String> {
-    let rate = nacre_types::parse_size(text)?;
+    let rate = nacre_console::rates::bytes_per_second(text)?;
     if (1..RATE_MIN).contains(&rate) {
-        Err("give at least 64K, or 0 for no limit".into())
+        Err("give at least 64K, or `none` for no limit".into())
     } else {
         Ok(rate)
     }

@@ -10,7 +10,7 @@ use crate::{Source, bucket, image, objects, tree};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use nacre_admin::text::utc;
 use nacre_client::if_found;
-use nacre_console::{Context, examples};
+use nacre_console::Context;
 use nacre_restic::Id;
 use serde_json::json;
 use std::ffi::OsString;
@@ -30,11 +30,6 @@ impl fmt::Display for Exists {
 }
 
 #[derive(clap::Args)]
-#[command(after_help = examples!(
-    "nacre restore vault image:rbd/db --to rbd/db-old",
-    "nacre restore vault subvolume:files/web --path site/index.html",
-    "nacre restore vault --all",
-))]
 pub struct RestoreArgs {
     /// The repository's name, from `nacre backup repo add`.
     repository: String,

@@ -11,7 +11,8 @@ use time::{Date, Duration, OffsetDateTime};
 #[derive(Clone, Default, clap::Args, Serialize, Deserialize)]
 pub struct Retention {
     /// Number of newest backups to keep.
-    #[arg(long, value_name = "COUNT")]
+    #[arg(long = "keep-last", visible_alias = "keep", value_name = "COUNT")]
+    #[arg(value_parser = nacre_console::times::not_a_duration::<u32>)]
     pub keep: u32,
     /// Also keep the last backup of this many days (UTC).
     #[arg(long, value_name = "COUNT", default_value_t = 0)]

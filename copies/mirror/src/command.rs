@@ -11,7 +11,7 @@ use change::Change;
 use clap::{Args, Subcommand};
 use nacre_admin::job::Ls;
 use nacre_client::Cluster;
-use nacre_console::{Context, output, times};
+use nacre_console::{Context, output, rates, times};
 use nacre_os::file::{Access, replace};
 use serde_json::{Value, json};
 use std::io::Read;
@@ -91,8 +91,9 @@ pub struct Options {
     /// How often this site takes a point, such as 10s. At first 1m, or what the token says.
     #[arg(long, value_name = "DURATION", value_parser = times::seconds)]
     every: Option<u64>,
-    /// The most bytes per second that this site pulls, such as 50M. 0 is no limit.
-    #[arg(long, value_name = "SIZE", value_parser = nacre_gateway::parse_size)]
+    /// The most bytes per second that this site pulls, such as 50M, or `none`.
+    #[arg(long = "bandwidth", visible_alias = "rate")]
+    #[arg(value_name = "RATE", value_parser = rates::bytes_per_second)]
     rate: Option<u64>,
 }
 

@@ -45,7 +45,7 @@ pub struct AddArgs {
     /// URL of the other store, without a bucket.
     endpoint: String,
     /// Account that may write wherever the store's key can; repeat for more.
-    #[arg(long, required = true, value_name = "ACCOUNT")]
+    #[arg(long = "account", visible_alias = "user", value_name = "ACCOUNT", required = true)]
     user: Vec<String>,
     /// How often to send changes.
     #[arg(long, default_value = "10s", value_name = "DURATION", value_parser = times::seconds)]
@@ -56,7 +56,7 @@ pub struct AddArgs {
 
 #[derive(Args)]
 pub struct Selection {
-    /// Bucket name.
+    /// Bucket, as BUCKET or POOL/BUCKET.
     bucket: String,
     /// Only the keys that begin with this.
     #[arg(long)]

@@ -32,7 +32,7 @@ pub struct ImportArgs {
     /// The bucket in the other store, as `https://HOST[:PORT]/BUCKET`.
     url: String,
     /// Account that owns the bucket here.
-    #[arg(long, value_name = "ACCOUNT")]
+    #[arg(long = "account", visible_alias = "user", value_name = "ACCOUNT")]
     user: String,
     /// Name of the bucket here. Default: the same.
     #[arg(long)]

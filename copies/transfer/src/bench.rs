@@ -8,8 +8,8 @@ use futures_util::stream::FuturesUnordered;
 use hdrhistogram::Histogram;
 use nacre_admin::text::human_bytes;
 use nacre_client::OpError;
-use nacre_console::Context;
 use nacre_console::output::{self, progress};
+use nacre_console::{Context, times};
 use nacre_types::{Rng, parse_size};
 use serde_json::json;
 use std::future::Future;
@@ -44,14 +44,10 @@ pub struct BenchArgs {
     /// Queue depth: the number of requests in flight.
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=4096))]
     pub qd: u32,
-    /// Duration of the benchmark in seconds.
-    #[arg(long, default_value_t = 10.0, value_parser = seconds)]
+    /// Duration of the benchmark. A bare number means seconds.
+    #[arg(long = "duration", visible_alias = "seconds", value_name = "DURATION")]
+    #[arg(default_value = "10s", value_parser = times::fractional_seconds)]
     pub seconds: f64,
-}
-
-fn seconds(text: &str) -> Result<f64, &'static str> {
-    let seconds = text.parse().ok().filter(|&seconds| Duration::try_from_secs_f64(seconds).is_ok());
-    seconds.ok_or("give a number of seconds, such as 10 or 0.5")
 }
 
 fn block_size(text: &str) -> Result<u64, String> {

@@ -40,7 +40,7 @@ const MOUNTED: &str = "mounted";
 #[derive(Args, Clone)]
 #[command(args_override_self = true)]
 pub struct MountArgs {
-    /// File system name.
+    /// File system name, or FS/NAME for a subvolume.
     name: String,
     /// Mount point.
     dir: PathBuf,

@@ -14,7 +14,7 @@ use clap::{Args, Subcommand};
 use futures_util::future::join_all;
 use nacre_client::image::Ownership;
 use nacre_client::{Cluster, ErrorCode, Image, OpError, OpenOptions};
-use nacre_console::{Context, examples};
+use nacre_console::Context;
 use nacre_gateway::listener::Peer;
 use nacre_gateway::{Export, ExportFuture, reactors};
 use nacre_nbd::{ExportError, ExportInfo, Exports, Reactor, Server};
@@ -42,7 +42,6 @@ pub enum NbdCommand {
     ///
     /// Exports every image and snapshot that the credential can access, as POOL/IMAGE or
     /// POOL/IMAGE@SNAP.
-    #[command(after_help = examples!("nacre nbd serve --unix /run/nacre-nbd.sock"))]
     Serve(ServeArgs),
 }
 

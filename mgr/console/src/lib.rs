@@ -6,10 +6,12 @@
 pub mod auth;
 mod context;
 mod error;
-mod help;
+pub mod help;
 pub mod monitor_host;
+pub mod names;
 pub mod output;
 mod plan;
+pub mod rates;
 pub mod times;
 
 pub use context::{ADMIN, Context, daemons_dir, dev_dir, run_new_command};

@@ -1,7 +1,6 @@
 //! `nacre auth`: entities, their caps, their credential files.
 
 use super::Context;
-use crate::cli::examples;
 use anyhow::Context as _;
 use clap::Subcommand;
 use nacre_admin::auth::{Caps, Ls, Rm};
@@ -15,10 +14,6 @@ pub enum AuthCommand {
     ///
     /// An existing entity keeps its capabilities, and a --cap that differs from them is refused.
     /// Change them with `nacre auth caps`.
-    #[command(after_help = examples!(
-        "nacre auth get client.web --cap 'mon=allow r' \\",
-        "    --cap 'osd=allow rwx pool=rbd' -o web.nacre",
-    ))]
     Get {
         /// Entity name, such as client.web.
         entity: EntityName,
@@ -42,10 +37,6 @@ pub enum AuthCommand {
     /// Replace an entity's credentials while its clients run.
     ///
     /// Its present files stay valid until --finish. Repeat the command to see who still uses them.
-    #[command(after_help = examples!(
-        "nacre auth rotate client.web -o web.nacre",
-        "nacre auth rotate client.web --finish",
-    ))]
     Rotate(nacre_host::rotation::CredentialArgs),
     /// Remove an entity, which revokes its credential files.
     ///

@@ -1,7 +1,6 @@
 //! `nacre ca`.
 
 use super::Context;
-use crate::cli::examples;
 use clap::Subcommand;
 use nacre_client::Cluster;
 use nacre_host::{FolderArgs, rotation};
@@ -11,12 +10,10 @@ pub enum CaCommand {
     /// Replace the CA, the recovery key and S3's root keys while the cluster serves.
     ///
     /// The first call adds a new CA. Later ones show who still uses the old one, until --finish.
-    #[command(after_help = examples!("nacre ca rotate", "nacre ca rotate --finish"))]
     Rotate(rotation::Finish),
     /// Give new credentials to the daemons of this host, which was down while the CA was replaced.
     ///
     /// Needs an administrator's credential of the new CA.
-    #[command(after_help = examples!("nacre --cluster new.nacre ca renew"))]
     Renew(FolderArgs),
 }
 

@@ -1,20 +1,18 @@
 //! `nacre config`: settings kept by the monitors and followed by every daemon at once.
 
 use super::Context;
-use crate::cli::examples;
 use clap::Subcommand;
 use nacre_admin::config::{Dump, Get, Help, Ls, Rm, Set};
 
 #[derive(Subcommand)]
 pub enum ConfigCommand {
     /// Change a setting. Running daemons apply it without a restart.
-    #[command(after_help = examples!("nacre config set osd osd_max_backfills 1"))]
     Set {
         /// Scope: `global`, a daemon type (`mon` or `osd`), or one daemon such as osd.3.
         who: String,
         /// Setting name from `nacre config ls`.
         name: String,
-        /// New value.
+        /// New value. A setting in seconds or milliseconds also takes a duration, such as 30m.
         value: String,
     },
     /// Show the effective value of one or all settings.
@@ -46,6 +44,7 @@ impl ConfigCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
             ConfigCommand::Set { who, name, value } => {
+                let value = nacre_console::times::setting_value(&name, value)?;
                 context.run(&Set { who, name, value: value.into() })
             }
             ConfigCommand::Rm { who, name } => context.run(&Rm { who, name }),

@@ -2,7 +2,6 @@
 
 use super::Context;
 use super::crush_msr::without_msr_rules;
-use crate::cli::examples;
 use crate::output::{self, Format};
 use anyhow::Context as _;
 use bytes::Bytes;
@@ -50,7 +49,6 @@ pub enum CrushCommand {
         yes_i_really_mean_it: bool,
     },
     /// Move an OSD or bucket in the CRUSH hierarchy.
-    #[command(after_help = examples!("nacre crush move host1 rack=r1 root=default"))]
     Move {
         /// Name of the OSD or bucket.
         name: String,
@@ -72,7 +70,6 @@ pub enum CrushCommand {
         yes_i_really_mean_it: bool,
     },
     /// Create a rule that places each replica in a different failure domain.
-    #[command(after_help = examples!("nacre crush create-rule fast --type host --class ssd"))]
     CreateRule {
         /// Name of the new rule.
         name: String,

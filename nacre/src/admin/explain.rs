@@ -1,7 +1,6 @@
 //! `nacre explain`: why something is stuck, and what to do about it.
 
 use super::Context;
-use crate::cli::examples;
 use crate::output;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
@@ -14,7 +13,6 @@ use nacre_types::{EntityName, OsdId, PgId};
 #[derive(Subcommand)]
 pub enum ExplainCommand {
     /// Explain why a PG is not active or not clean.
-    #[command(after_help = examples!("nacre explain pg 1.0"))]
     Pg {
         /// PG ID, such as 1.0.
         pg: PgId,
@@ -25,27 +23,18 @@ pub enum ExplainCommand {
         osd: OsdId,
     },
     /// Explain why a request is stuck or refused.
-    #[command(after_help = examples!(
-        "nacre explain op",
-        "nacre explain op rbd/report --as client.web",
-    ))]
     Op(OpArgs),
     /// Explain why the monitors do not reply to commands.
     Mon,
     /// Show a file's server, holders, locks, quotas and objects, and why it is blocked.
-    #[command(after_help = examples!(
-        "nacre explain fs files /db/data",
-        "nacre explain fs files /index.html --subvolume web",
-    ))]
     Fs(FsArgs),
     /// Show which statement of which policy allows or denies an S3 request.
-    #[command(after_help = examples!("nacre explain s3 GetObject photos/a.jpg --as alice/user/bob"))]
     S3(super::s3::explain::Args),
 }
 
 #[derive(Args)]
 pub struct FsArgs {
-    /// File system name.
+    /// File system name, or FS/NAME for a subvolume.
     fs: String,
     /// Path from the root of the file system or subvolume, without the mount point.
     path: String,

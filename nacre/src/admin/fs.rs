@@ -8,7 +8,6 @@ mod snapshot;
 mod subvolume;
 
 use super::Context;
-use crate::cli::examples;
 use clap::Subcommand;
 use nacre_admin::fs::{Create, Ls, Rm, Status};
 use nacre_servers::mount::{MountArgs, UmountArgs};
@@ -18,7 +17,6 @@ pub enum FsCommand {
     /// Create a file system and its pools, NAME.meta and NAME.data.
     ///
     /// Mounting it needs a running metadata server: see `nacre mds create`.
-    #[command(after_help = examples!("nacre fs create files"))]
     Create {
         /// Name of the new file system.
         name: String,
@@ -37,7 +35,6 @@ pub enum FsCommand {
         name: Option<String>,
     },
     /// Mount a file system with FUSE.
-    #[command(after_help = examples!("nacre fs mount files /srv/files --log /var/log/files.log"))]
     Mount(MountArgs),
     /// Write back buffered data and unmount a file system.
     Umount(UmountArgs),
@@ -48,13 +45,12 @@ pub enum FsCommand {
     #[command(subcommand)]
     Subvolume(subvolume::SubvolumeCommand),
     /// Create, list, limit and remove the snapshots of any directory.
-    #[command(subcommand)]
+    #[command(subcommand, visible_alias = "snap")]
     Snapshot(snapshot::SnapshotCommand),
     /// List what differs between two snapshots of a directory, without walking it.
     ///
     /// Lines start with `+` (created), `-` (removed) or `M` (modified). `<` and `>` mark a name
     /// that a file or directory has lost or gained, as in a rename.
-    #[command(after_help = examples!("nacre fs diff files monday tuesday --path /home"))]
     Diff(snapshot::DiffArgs),
     /// List, restore and purge removed subvolumes.
     #[command(subcommand)]

@@ -1,7 +1,6 @@
 //! `nacre history`: chooses how to go on after stores have gone back in time.
 
 use super::Context;
-use crate::cli::examples;
 use clap::{Subcommand, ValueEnum};
 use nacre_admin::history::{Keep, Side};
 
@@ -19,10 +18,6 @@ pub enum HistoryCommand {
     ///
     /// Use it when health shows MON_ROLLED_BACK, OSD_ROLLED_BACK or MON_AWAITS_OSDS. Start every
     /// machine that still exists first.
-    #[command(after_help = examples!(
-        "nacre history keep other",
-        "nacre history keep current --yes-i-really-mean-it",
-    ))]
     Keep {
         /// The history to keep.
         side: SideArg,

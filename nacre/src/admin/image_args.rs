@@ -1,7 +1,6 @@
 //! The subcommands, arguments and help texts of `nacre image`.
 
 use super::image_space::Counted;
-use crate::cli::examples;
 use crate::units::ImageSize;
 use clap::Subcommand;
 use nacre_transfer::formats::Format;
@@ -12,7 +11,6 @@ use std::path::PathBuf;
 #[derive(Subcommand)]
 pub enum ImageCommand {
     /// Create a thin-provisioned image.
-    #[command(after_help = examples!("nacre image create rbd/vm1 --size 100G"))]
     Create {
         /// New image, as POOL/IMAGE or POOL/NAMESPACE/IMAGE.
         image: ImageSpec,
@@ -51,7 +49,6 @@ pub enum ImageCommand {
         images: Counted,
     },
     /// List the byte ranges of an image that may have changed since a snapshot.
-    #[command(after_help = examples!("nacre image diff rbd/vm1@tuesday --from monday --json"))]
     Diff {
         /// Image or snapshot, as POOL/IMAGE or POOL/IMAGE@SNAP.
         image: ImageSpec,
@@ -83,7 +80,6 @@ pub enum ImageCommand {
     /// Stop them first: a client that continues with its cached data corrupts the image. `nacre
     /// image info` lists them. You need this only if a gateway cannot tell a new client from a
     /// fenced one, as with the kernel's nbd driver or a remote host.
-    #[command(after_help = examples!("nacre image unfence rbd/vm1 --address 10.0.0.5"))]
     Unfence {
         /// Image, as POOL/IMAGE.
         image: ImageSpec,
@@ -97,7 +93,6 @@ pub enum ImageCommand {
     /// Grow or shrink an image.
     ///
     /// A mapped image can grow. Shrinking is refused while any client has the image open.
-    #[command(after_help = examples!("nacre image resize rbd/vm1 --size 200G"))]
     Resize {
         /// Image, as POOL/IMAGE.
         image: ImageSpec,
@@ -117,13 +112,12 @@ pub enum ImageCommand {
         to: ImageSpec,
     },
     /// Manage image snapshots.
-    #[command(subcommand)]
+    #[command(subcommand, visible_alias = "snapshot")]
     Snap(SnapCommand),
     /// Create a copy-on-write clone of a snapshot.
     ///
     /// The clone shares the snapshot's data, so it is ready immediately and uses no space at first.
     /// In another pool or namespace, the first clone copies the data, and the next ones share that.
-    #[command(after_help = examples!("nacre image clone rbd/vm1@monday rbd/vm2"))]
     Clone {
         /// Snapshot, as POOL/IMAGE@SNAP.
         snapshot: ImageSpec,
@@ -149,7 +143,6 @@ pub enum ImageCommand {
     ///
     /// A virtual machine that uses librbd keeps running. Refused while the image is mapped or
     /// exported. If the command is interrupted, repeat it.
-    #[command(after_help = examples!("nacre image mv rbd/vm1 fast/vm1"))]
     Mv {
         /// Image, as POOL/IMAGE.
         image: ImageSpec,
@@ -185,10 +178,6 @@ pub enum ImageCommand {
     ///
     /// The device is also linked as /dev/nacre/POOL/IMAGE. Needs root, and starts the node daemon
     /// if necessary.
-    #[command(after_help = examples!(
-        "nacre image map rbd/vm1",
-        "nacre image map rbd/vm1@monday",
-    ))]
     Map(super::map::MapArgs),
     /// Remove an image's block device. Refused while the device is in use, unless --force is given.
     Unmap(super::map::UnmapArgs),
@@ -202,10 +191,6 @@ pub enum ImageCommand {
     /// Create an image from raw data, a qcow2 or VMDK file, or an export of Ceph.
     ///
     /// Clients cannot open the image until the import is complete.
-    #[command(after_help = examples!(
-        "nacre image import disk.raw rbd/vm1",
-        "nacre image import --format qcow2 debian.qcow2 rbd/debian",
-    ))]
     Import {
         /// File, block device or pipe to read, or `-` for stdin.
         file: PathBuf,
@@ -220,7 +205,6 @@ pub enum ImageCommand {
     ///
     /// The image must be unchanged since the diff's start snapshot. A diff without one creates the
     /// image. If the diff is truncated or damaged, the image stays as it was.
-    #[command(after_help = examples!("nacre image import-diff tuesday.diff rbd/vm1"))]
     ImportDiff {
         /// File or pipe to read, or `-` for stdin.
         file: PathBuf,
@@ -228,9 +212,6 @@ pub enum ImageCommand {
         image: ImageSpec,
     },
     /// Write the changes since a snapshot to a file, in Ceph's format.
-    #[command(after_help = examples!(
-        "nacre image export-diff --from monday rbd/vm1@tuesday tuesday.diff",
-    ))]
     ExportDiff {
         /// Image or snapshot, as POOL/IMAGE or POOL/IMAGE@SNAP.
         image: ImageSpec,
@@ -241,7 +222,6 @@ pub enum ImageCommand {
         from: Option<String>,
     },
     /// Copy an image or snapshot to a file.
-    #[command(after_help = examples!("nacre image export rbd/vm1@monday disk.raw"))]
     Export {
         /// Image or snapshot, as POOL/IMAGE or POOL/IMAGE@SNAP.
         image: ImageSpec,
@@ -253,9 +233,6 @@ pub enum ImageCommand {
         export_format: u8,
     },
     /// Measure the throughput and latency of an image. Writes, the default, destroy its data.
-    #[command(after_help = examples!(
-        "nacre image bench rbd/scratch --rw randread --bs 4k --qd 32",
-    ))]
     Bench(ImageBenchArgs),
 }
 
@@ -265,10 +242,6 @@ pub enum SnapCommand {
     ///
     /// Snapshots that are named together capture the same point in time, as a database with its log
     /// on another image needs.
-    #[command(after_help = examples!(
-        "nacre image snap create rbd/vm1@monday",
-        "nacre image snap create rbd/db@monday rbd/log@monday",
-    ))]
     Create {
         /// New snapshots, each as POOL/IMAGE@SNAP.
         #[arg(required = true)]
@@ -312,9 +285,11 @@ pub enum SnapCommand {
     ///
     /// Refused while any client has the image open. The rollback takes effect immediately. The
     /// command then flattens the image, which is safe to interrupt.
-    #[command(after_help = examples!("nacre image snap rollback rbd/vm1@monday"))]
     Rollback {
         /// Snapshot, as POOL/IMAGE@SNAP.
         snapshot: ImageSpec,
+        /// Do not ask before discarding the present data. In a script, the command never asks.
+        #[arg(long)]
+        yes: bool,
     },
 }

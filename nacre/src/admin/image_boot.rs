@@ -8,6 +8,7 @@ use super::map::{attach, is_absent, told};
 use crate::output;
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
+use nacre_console::times;
 use nacre_node::control::{Ask, ask};
 use nacre_node::{Device, Kind, Refusal};
 use nacre_servers::node::Place;
@@ -31,10 +32,11 @@ pub struct ListArgs {
 pub struct MapAllArgs {
     #[command(flatten)]
     list: ListArgs,
-    /// Retry for this many seconds while the cluster is unreachable or an image has another owner.
-    /// After a crash, this host's own previous lease lasts for up to 30 s.
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
-    wait: u32,
+    /// Retry for this long while the cluster is unreachable or an image has another owner. After a
+    /// crash, this host's own previous lease lasts for up to 30 s. A bare number means seconds.
+    #[arg(long, value_name = "DURATION", default_value = "5m")]
+    #[arg(value_parser = times::seconds_in(0..=u32::MAX.into(), Some(times::SECONDS)))]
+    wait: u64,
 }
 
 struct Entry {
@@ -89,7 +91,7 @@ fn is_transient(error: &anyhow::Error) -> bool {
 }
 
 pub fn map_all(context: &Context, args: &MapAllArgs) -> anyhow::Result<()> {
-    let deadline = Instant::now() + Duration::from_secs(args.wait.into());
+    let deadline = Instant::now() + Duration::from_secs(args.wait);
     let (mut devices, mut failures): (Vec<Device>, Vec<String>) = Default::default();
     let mut pending = read_list(&args.list.file, &mut failures)?;
     let mut is_retry = false;

@@ -49,7 +49,7 @@ pub enum GroupCommand {
     /// Take an image out of a group, and delete its part of the group's snapshots.
     Drop(Member),
     /// Manage a group's snapshots.
-    #[command(subcommand)]
+    #[command(subcommand, visible_alias = "snapshot")]
     Snap(SnapCommand),
 }
 
@@ -60,7 +60,13 @@ pub enum SnapCommand {
     /// Delete a snapshot.
     Rm(Snapshot),
     /// Restore all images. Refused while one is open. If it is interrupted, repeat it.
-    Rollback(Snapshot),
+    Rollback {
+        #[command(flatten)]
+        to: Snapshot,
+        /// Do not ask before discarding the present data. In a script, the command never asks.
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 impl Named {
@@ -71,6 +77,9 @@ impl Named {
 
 impl GroupCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
+        if let GroupCommand::Snap(SnapCommand::Rollback { to, yes }) = &self {
+            super::image::confirm_rollback(&to.snapshot, *yes)?;
+        }
         let options = &to_write("image group");
         context.with_cluster(async |cluster: Cluster| {
             match &self {
@@ -88,16 +97,21 @@ impl GroupCommand {
                 }
                 GroupCommand::Drop(Member { of, image }) => {
                     let pool = image.pool(&cluster).await?;
-                    of.find(&cluster).await?.remove_image(&pool, &pool.image_id(&image.image).await?, options).await?;
+                    of.find(&cluster)
+                        .await?
+                        .remove_image(&pool, &pool.image_id(&image.image).await?, options)
+                        .await?;
                 }
                 GroupCommand::Snap(command) => {
-                    let (SnapCommand::Create(it) | SnapCommand::Rm(it) | SnapCommand::Rollback(it)) = command;
+                    let (SnapCommand::Create(it)
+                    | SnapCommand::Rm(it)
+                    | SnapCommand::Rollback { to: it, .. }) = command;
                     let (spec, name) = (&it.snapshot, it.snapshot.snapshot()?);
                     let group = cluster.image_pool(&spec.pool).await?.image_group(&spec.image);
                     match command {
                         SnapCommand::Create(_) => group.create_snapshot(name, options).await?,
                         SnapCommand::Rm(_) => group.remove_snapshot(name, options).await?,
-                        SnapCommand::Rollback(_) => group.rollback(name, options).await?,
+                        SnapCommand::Rollback { .. } => group.rollback(name, options).await?,
                     }
                 }
             }

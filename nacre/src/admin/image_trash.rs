@@ -1,12 +1,12 @@
 //! `nacre image trash`: images that are out of the way, and can be had back for a while.
 
 use super::{Context, image_fence};
-use crate::cli::examples;
 use crate::output::{self, confirm, progress};
 use clap::Subcommand;
 use nacre_admin::text::human_bytes;
 use nacre_client::image::TrashedImage;
 use nacre_client::{Cluster, ErrorCode, Pool};
+use nacre_console::times;
 use nacre_volumes::image_spec::ImageSpec;
 use nacre_volumes::monitors::{newest_stamp_ms, report};
 use nacre_volumes::opening::to_write;
@@ -19,14 +19,18 @@ const HOUR_MS: u64 = 3_600_000;
 #[derive(Subcommand)]
 pub enum TrashCommand {
     /// Move an image and its snapshots to the trash, which frees its name.
-    #[command(after_help = examples!("nacre image trash mv rbd/vm1 --keep 720"))]
     Mv {
         /// Image, as POOL/IMAGE.
         image: ImageSpec,
-        /// Keep the image for at least this many hours, even if the cluster fills up. Without this
-        /// option it is kept for 24 hours, or until a nearly full cluster needs its space.
-        #[arg(long, value_name = "HOURS")]
-        keep: Option<u32>,
+        /// Keep the image for at least this long, even if the cluster fills up. Without this option
+        /// it is kept for 24 hours, or until a nearly full cluster needs its space.
+        #[arg(long, value_name = "DURATION")]
+        #[arg(value_parser = times::seconds_in(0..=times::KEEP_SECONDS_MAX, None))]
+        keep_for: Option<u64>,
+        /// Like --keep-for, but a bare number means hours.
+        #[arg(long, value_name = "DURATION", conflicts_with = "keep_for")]
+        #[arg(value_parser = times::seconds_in(0..=times::KEEP_SECONDS_MAX, Some(times::HOURS)))]
+        keep: Option<u64>,
     },
     /// List the images in a pool's trash.
     Ls {
@@ -37,7 +41,7 @@ pub enum TrashCommand {
     Restore {
         /// POOL/IMAGE with the former name, or POOL/ID with an ID from `nacre image trash ls`.
         image: ImageSpec,
-        /// Restore the image under this name, given without the pool.
+        /// Restore the image under this name, as IMAGE or POOL/IMAGE in the same pool.
         #[arg(long)]
         name: Option<String>,
     },
@@ -133,13 +137,13 @@ fn describe(image: &TrashedImage, guaranteed: bool, now_ms: u64) -> Value {
 impl TrashCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
-            TrashCommand::Mv { image, keep } => {
+            TrashCommand::Mv { image, keep_for, keep } => {
+                let keep = keep_for.or(keep).map(Duration::from_secs);
                 let moved = context.with_cluster(async |cluster: Cluster| {
                     anyhow::ensure!(
                         image.snapshot.is_none(),
                         "{image} is a snapshot: only images can be moved to the trash"
                     );
-                    let keep = keep.map(|hours| Duration::from_secs(3600 * u64::from(hours)));
                     let pool = cluster.image_pool(&image.pool).await?;
                     let options = to_write("image trash mv");
                     let work = move_to_trash(&pool, &image.image, keep, &options);
@@ -147,9 +151,12 @@ impl TrashCommand {
                 })?;
                 let json = json!({"id": moved.id, "name": moved.name, "until_ms": moved.until_ms});
                 output::print(context.format, &json, |_| {
-                    let hours = keep.map_or(KEEP_DEFAULT.as_secs() / 3600, u64::from);
+                    let time = match keep.unwrap_or(KEEP_DEFAULT).as_secs() {
+                        seconds if seconds % 3600 == 0 => format!("{} h", seconds / 3600),
+                        seconds => times::shown(seconds),
+                    };
                     let unless = if keep.is_some() { "" } else { " unless space runs short" };
-                    format!("{image} is in the trash for {hours} h{unless}, as {}", moved.id)
+                    format!("{image} is in the trash for {time}{unless}, as {}", moved.id)
                 });
             }
             TrashCommand::Ls { pool } => {

@@ -2,7 +2,6 @@
 
 use super::Context;
 use super::object_value::NewValue;
-use crate::cli::examples;
 use crate::output::{self, progress};
 use anyhow::Context as _;
 use bytes::Bytes;
@@ -17,7 +16,6 @@ use std::path::PathBuf;
 #[derive(Subcommand)]
 pub enum ObjectCommand {
     /// Create or replace an object with the contents of a file.
-    #[command(after_help = examples!("nacre object put rbd/report report.pdf"))]
     Put {
         /// Object, as POOL/OBJECT.
         object: ObjectSpec,
@@ -25,7 +23,6 @@ pub enum ObjectCommand {
         file: PathBuf,
     },
     /// Copy an object's data to a file.
-    #[command(after_help = examples!("nacre object get rbd/report report.pdf"))]
     Get {
         /// Object, as POOL/OBJECT.
         object: ObjectSpec,

@@ -1,7 +1,6 @@
 //! `nacre osd`.
 
 use super::Context;
-use crate::cli::examples;
 use crate::output::{self, Format};
 use clap::Subcommand;
 use nacre_admin::osd_daemon::perf::Perf;
@@ -9,6 +8,7 @@ use nacre_admin::osd_daemon::status::{ClearErrors, Status};
 use nacre_admin::text::outline;
 use nacre_admin::{Answer as _, Word, balancer, fence, growth, osd, osd_perf, pg};
 use nacre_client::{ErrorCode, OpError};
+use nacre_console::times;
 use nacre_host::{osd_local, osd_replacement};
 use nacre_maps::Fence;
 use nacre_procedures::osd_removal;
@@ -27,7 +27,6 @@ pub enum OsdCommand {
     /// Reads and writes are timed at the primary, from request to reply. The commit latency is the
     /// time until a write is durable on the OSD's own device. A dash means that the OSD had no such
     /// operation, or has not reported.
-    #[command(after_help = examples!("nacre osd perf", "nacre osd perf osd.3 --json"))]
     Perf {
         /// Show all counters of this OSD since its start instead, also by pool ID and image ID.
         osd: Option<OsdId>,
@@ -39,7 +38,6 @@ pub enum OsdCommand {
         osds: Vec<OsdId>,
     },
     /// Mark OSDs out, so that their data moves to other OSDs. They keep running.
-    #[command(after_help = examples!("nacre osd out osd.3 osd.4"))]
     Out {
         /// OSD names or numbers, such as osd.3 or 3.
         #[arg(required = true)]
@@ -49,7 +47,6 @@ pub enum OsdCommand {
     ///
     /// Refused if the other OSDs lack room or failure domains. `nacre osd safe-to-destroy` succeeds
     /// when the data has moved.
-    #[command(after_help = examples!("nacre osd drain osd.3"))]
     Drain {
         /// OSD names or numbers, such as osd.3 or 3.
         #[arg(required = true)]
@@ -65,7 +62,6 @@ pub enum OsdCommand {
     ///
     /// The old disk cannot rejoin. Refused if it may have the last copy of any data. Add the new
     /// disk on the same host, with `nacre join` or `nacre osd format --replace`.
-    #[command(after_help = examples!("nacre osd replace osd.3"))]
     Replace {
         /// OSD name or number, such as osd.3 or 3.
         osd: OsdId,
@@ -91,7 +87,6 @@ pub enum OsdCommand {
     ///
     /// The OSD cannot rejoin. The command asks for a confirmation if PGs still lack a replica, and
     /// for another one if the OSD may have the last copy of any data.
-    #[command(after_help = examples!("nacre osd rm osd.3"))]
     Rm {
         /// OSD name or number, such as osd.3 or 3.
         osd: OsdId,
@@ -145,7 +140,6 @@ pub enum OsdCommand {
         namespace: String,
     },
     /// Set a cluster flag.
-    #[command(after_help = examples!("nacre osd set noout"))]
     Set {
         /// noout, noin, noup or nodown keep OSDs from being marked so. norecover, nobackfill,
         /// norebalance, noscrub or nodeep-scrub suspend that work. pause blocks all client I/O.
@@ -191,17 +185,12 @@ pub enum OsdCommand {
     /// Format a device or file as an OSD, and register it with the cluster.
     ///
     /// Start the OSD with `nacre daemon osd`. `nacre init` and `nacre join` do both steps for you.
-    #[command(after_help = examples!(
-        "nacre osd format /dev/nvme1n1 --dir /var/lib/nacre/osd.nvme1n1 \\",
-        "    --address 10.0.0.1:6800",
-    ))]
     Format(osd_local::FormatArgs),
     /// Check the store of a stopped OSD. Exits with status 1 if it finds errors.
     Fsck(osd_local::FsckArgs),
     /// Replace the keys of encrypted disks while the OSDs serve.
     ///
     /// Run it again to see which OSDs still have their old key.
-    #[command(after_help = examples!("nacre osd rotate-key", "nacre osd rotate-key --finish"))]
     RotateKey(nacre_host::rotation::DiskArgs),
 }
 
@@ -313,8 +302,10 @@ pub enum BlocklistCommand {
         /// client.NAME:NUMBER for one instance, as `nacre image info` shows an owner, or
         /// client.NAME for all instances of the entity.
         client: Fence,
-        /// Seconds until the fence expires.
-        #[arg(long, default_value_t = 3600)]
+        /// Time until the fence expires. A bare number means seconds.
+        #[arg(long = "expires", visible_alias = "expire", default_value = "1h")]
+        #[arg(value_name = "DURATION")]
+        #[arg(value_parser = times::seconds_in(0..=u64::MAX, Some(times::SECONDS)))]
         expire: u64,
     },
     /// Remove a client from the blocklist.

@@ -1,7 +1,6 @@
 //! `nacre pool`.
 
 use super::Context;
-use crate::cli::examples;
 use crate::units::{parse_size, warn_if_bare};
 use clap::{Args, Subcommand};
 use nacre_admin::pool::{Create, EnableApplication, Get, Ls, Rename, Rm, Set};
@@ -10,11 +9,6 @@ use nacre_client::Cluster;
 #[derive(Subcommand)]
 pub enum PoolCommand {
     /// Create a pool.
-    #[command(after_help = examples!(
-        "nacre pool create rbd",
-        "nacre pool create fast --size 3 --rule ssd",
-        "nacre pool create data --erasure 4+2",
-    ))]
     Create(CreateArgs),
     /// List pools.
     Ls,
@@ -22,11 +16,6 @@ pub enum PoolCommand {
     ///
     /// pg_num overrides the autoscaler until it is set to auto; it can rise but not fall. Changing
     /// size raises min_size only from size 1, so check both afterwards.
-    #[command(after_help = examples!(
-        "nacre pool set rbd size 3",
-        "nacre pool set rbd quota_max_bytes 1T",
-        "nacre pool set rbd erasure 4+2 --plan",
-    ))]
     Set {
         /// Pool name.
         pool: String,
@@ -36,7 +25,8 @@ pub enum PoolCommand {
         /// erasure_idle_seconds and erasure_min_bytes.
         key: String,
         /// New value: a number, the name of a CRUSH rule, or true or false. quota_max_bytes also
-        /// takes a size such as 50G. 0 removes a quota. erasure takes K+M or none.
+        /// takes a size such as 50G, and a setting in seconds a duration such as 7d. 0 removes a
+        /// quota. erasure takes K+M or none.
         #[arg(allow_negative_numbers = true)]
         value: String,
         /// Allow lowering min_size below a majority of the replicas, which risks data loss, or a
@@ -74,10 +64,6 @@ pub enum PoolCommand {
     /// Refused unless the setting mon_allow_pool_delete is true, and while the pool belongs to a
     /// file system, has nodelete set, or has an image that is open for writing. If the pool does not
     /// answer within 10 s, it is deleted with a warning, so that a broken pool can be removed.
-    #[command(after_help = examples!(
-        "nacre config set global mon_allow_pool_delete true",
-        "nacre pool rm test test --yes-i-really-really-mean-it",
-    ))]
     Rm {
         /// Pool name.
         pool: String,
@@ -145,7 +131,7 @@ impl PoolCommand {
                     "erasure_min_bytes" => {
                         parse_size(&value).map_err(anyhow::Error::msg)?.to_string()
                     }
-                    _ => value,
+                    _ => nacre_console::times::setting_value(&var, value)?,
                 };
                 context.run(&Set { pool, var, val: value.into(), yes })
             }

@@ -1,13 +1,13 @@
 //! `nacre qos`.
 
 use super::Context;
-use crate::cli::examples;
 use anyhow::Context as _;
 use clap::{ArgGroup, Args, Subcommand};
 use nacre_admin::qos::{Limit, Ls, Set, parse_bandwidth, parse_burst, parse_iops};
 use nacre_client::fs::Subvolumes;
 use nacre_client::{Cluster, OpError};
-use nacre_console::run_new_command;
+use nacre_console::names::{self, Named};
+use nacre_console::{run_new_command, times};
 use nacre_types::PoolId;
 use nacre_wire::ErrorCode;
 
@@ -16,7 +16,6 @@ pub enum QosCommand {
     /// Limit an image, subvolume, bucket or pool, for all its clients together.
     ///
     /// Values that are not given stay as they are, and `none` removes one.
-    #[command(after_help = examples!("nacre qos set --image rbd/vm1 --iops 500 --bandwidth 100M"))]
     #[command(group = ArgGroup::new("values").required(true).multiple(true))]
     Set {
         #[command(flatten)]
@@ -25,10 +24,10 @@ pub enum QosCommand {
         #[arg(long, value_name = "N", group = "values", value_parser = parse_iops)]
         iops: Option<u64>,
         /// Bytes read and written per second, such as 100M.
-        #[arg(long, value_name = "SIZE", group = "values", value_parser = parse_bandwidth)]
+        #[arg(long, value_name = "RATE", group = "values", value_parser = parse_bandwidth)]
         bandwidth: Option<u64>,
         /// Save unused rate for this long, such as 30s, to spend it at full speed.
-        #[arg(long, value_name = "TIME", group = "values", value_parser = parse_burst)]
+        #[arg(long, value_name = "DURATION", group = "values", value_parser = burst)]
         burst: Option<u64>,
     },
     /// List all limits.
@@ -40,6 +39,10 @@ pub enum QosCommand {
 #[derive(Args)]
 #[group(required = true, multiple = false)]
 pub struct Target {
+    /// image:POOL/IMAGE, subvolume:FS/NAME, bucket:BUCKET or pool:POOL, in place of its option.
+    #[arg(value_name = "KIND:NAME")]
+    #[arg(value_parser = names::one_of(&["image", "subvolume", "bucket", "pool"]))]
+    named: Option<Named>,
     /// An image, with its snapshots.
     #[arg(long, value_name = "POOL/IMAGE")]
     image: Option<String>,
@@ -57,8 +60,16 @@ pub struct Target {
     id: Option<String>,
 }
 
+/// The parser that Kubernetes volumes share knows fewer units.
+fn burst(text: &str) -> Result<u64, String> {
+    parse_burst(&times::seconds(text).map_or_else(|_| text.into(), |seconds| format!("{seconds}s")))
+}
+
 impl Target {
     fn parts(&self) -> (&'static str, &str) {
+        if let Some(Named { kind, name }) = &self.named {
+            return (kind, name);
+        }
         let all = [
             ("image", &self.image),
             ("subvolume", &self.subvolume),

@@ -8,7 +8,6 @@ mod quotas;
 mod usage;
 
 use super::Context;
-use crate::cli::examples;
 use clap::{Args, Subcommand};
 use nacre_bucket::Store;
 use nacre_servers::s3::{integrations, open, open_or_make, serve};
@@ -28,10 +27,9 @@ enum S3Command {
     ///
     /// Creates the pool if necessary. The gateway serves HTTPS with --tls or --tls-cert, and
     /// otherwise plain HTTP. Any number of gateways can serve the same pool.
-    #[command(after_help = examples!("nacre s3 serve --listen 127.0.0.1:7481"))]
     Serve(Box<serve::ServeArgs>),
     /// Manage S3 accounts.
-    #[command(subcommand)]
+    #[command(subcommand, name = "account", visible_alias = "user")]
     User(accounts::UserCommand),
     /// Manage the access keys of S3 accounts.
     #[command(subcommand)]
@@ -42,7 +40,6 @@ enum S3Command {
     /// Copy a bucket from another S3 store, with its versions, metadata, tags and settings.
     ///
     /// Repeat it to copy what has changed since. It names what it cannot carry.
-    #[command(after_help = examples!("nacre s3 import https://old.example/photos --user alice"))]
     Import(Box<nacre_replication::ImportArgs>),
     /// Manage the replication of buckets to other S3 stores.
     #[command(subcommand)]
@@ -67,7 +64,6 @@ enum S3Command {
     #[command(subcommand)]
     Rate(quotas::RateCommand),
     /// Show what accounts and buckets store, and their requests and traffic.
-    #[command(after_help = examples!("nacre s3 usage --user alice --days 7"))]
     Usage(usage::UsageArgs),
     /// Manage the master keys of server-side encryption.
     #[command(subcommand)]

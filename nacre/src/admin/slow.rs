@@ -4,6 +4,7 @@ use super::Context;
 use crate::output::{self, Format};
 use clap::Args;
 use nacre_client::Cluster;
+use nacre_console::times;
 use nacre_explain::{top_with_files, why_slow};
 use std::io::{IsTerminal, Write as _};
 use std::time::Duration;
@@ -12,8 +13,14 @@ use std::time::Duration;
 pub struct WhySlowArgs {
     /// POOL, or POOL/IMAGE for one image.
     what: String,
-    /// Include only operations that completed within this many seconds.
-    #[arg(long, default_value_t = 600, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    /// Include only operations that completed within this time. A bare number means seconds.
+    #[arg(
+        long = "duration",
+        visible_alias = "seconds",
+        default_value = "10m",
+        value_name = "DURATION"
+    )]
+    #[arg(value_parser = times::seconds_in(1..=86_400, Some(times::SECONDS)))]
     seconds: u64,
 }
 
@@ -22,8 +29,9 @@ pub struct TopArgs {
     /// Print one report and exit.
     #[arg(long)]
     once: bool,
-    /// Seconds between updates.
-    #[arg(long, default_value_t = 2, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=3600))]
+    /// Time between updates. A bare number means seconds.
+    #[arg(long, default_value = "2s", value_name = "DURATION")]
+    #[arg(value_parser = times::seconds_in(1..=3600, Some(times::SECONDS)))]
     interval: u64,
 }
 

@@ -1,7 +1,6 @@
 //! `nacre status`, `nacre health`, `nacre df`, `nacre versions`, `nacre log`.
 
 use super::Context;
-use crate::cli::examples;
 use crate::output;
 use crate::support::{follow, times};
 use clap::{Args, Subcommand};
@@ -21,8 +20,9 @@ pub struct StatusArgs {
     /// Keep showing the status until interrupted.
     #[arg(short, long)]
     watch: bool,
-    /// Seconds between updates.
-    #[arg(long, requires = "watch", default_value_t = 2, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=3600))]
+    /// Time between updates. A bare number means seconds.
+    #[arg(long, requires = "watch", default_value = "2s", value_name = "DURATION")]
+    #[arg(value_parser = times::seconds_in(1..=3600, Some(times::SECONDS)))]
     interval: u64,
 }
 
@@ -31,7 +31,6 @@ enum MuteCommand {
     /// Exclude a failing check from the cluster's health for a while.
     ///
     /// The mute ends early if the finding gets worse, or if the check passes.
-    #[command(after_help = examples!("nacre health mute OSD_DOWN 4h"))]
     Mute {
         /// Code from `nacre health`, such as OSD_DOWN.
         code: String,

@@ -1,7 +1,6 @@
 //! `nacre upgrade`: shows and raises the cluster's level.
 
 use super::Context;
-use crate::cli::examples;
 use crate::output;
 use clap::Subcommand;
 use nacre_admin::Answer as _;
@@ -31,10 +30,6 @@ pub enum UpgradeCommand {
     /// The cluster and each pool have separate requirements, and a client must meet both. Level 1
     /// lifts only the one that you name: the pool's with --pool, otherwise the cluster's. Raising a
     /// requirement fails while older clients that it could affect are connected.
-    #[command(after_help = examples!(
-        "nacre upgrade require-clients 2",
-        "nacre upgrade require-clients 1 --pool rbd",
-    ))]
     RequireClients {
         /// Lowest level that clients must support, from 1 to the cluster's level.
         level: u32,

@@ -4,6 +4,7 @@ use crate::admin::Context;
 use crate::output::Format;
 use clap_complete::CompletionCandidate;
 use nacre_client::Cluster;
+use nacre_console::times::fractional_seconds;
 use nacre_net::client::connect;
 use nacre_net::reactor::block_on;
 use nacre_net::tls::Credentials;
@@ -49,8 +50,9 @@ fn context() -> Context {
             (Some(rest), Some(home)) => home.join(rest),
             _ => path.into(),
         });
-    let timeout =
-        option("--timeout").and_then(|text| Duration::try_from_secs_f64(text.parse().ok()?).ok());
+    let timeout = option("--timeout")
+        .and_then(|text| fractional_seconds(&text).ok())
+        .map(Duration::from_secs_f64);
     Context {
         cluster: named.or_else(|| std::env::var_os("NACRE_CLUSTER").map(PathBuf::from)),
         format: Format::Human,

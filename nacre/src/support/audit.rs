@@ -122,6 +122,8 @@ pub fn note_created(id: &str) {
 
 /// Reports a command that has succeeded, if it is one of [`REPORTED`].
 pub(super) fn report(context: &Context, command: String, arguments: &ArgMatches) {
+    // Programs that read the audit log know these commands by their first name.
+    let command = command.replace("s3 account ", "s3 user ");
     if !REPORTED.contains(&command.as_str()) {
         return;
     }

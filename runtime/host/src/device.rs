@@ -5,7 +5,7 @@ use crate::{convert, mounts};
 use anyhow::Context as _;
 use clap::Subcommand;
 use nacre_admin::text::{Table, cell, human_bytes};
-use nacre_console::{Context, examples, output};
+use nacre_console::{Context, output};
 use nacre_keys::disk::{Encrypted, plaintext_of};
 use nacre_runtime::disk::{BlockDevice, Contents, EncryptedLabel, FileDisk, Label, OpenDiskError};
 use nacre_runtime::driver::{mount_points_of, unmount_osd};
@@ -35,7 +35,6 @@ pub enum DeviceCommand {
     /// Undo the start of an erasure, so that the disk's OSD can start again.
     ///
     /// Restores the first superblock and the signature. Data that was overwritten stays damaged.
-    #[command(after_help = examples!("nacre device repair /dev/nvme1n1"))]
     Repair {
         /// Block device or file that is refused as half-erased.
         device: PathBuf,
@@ -43,7 +42,6 @@ pub enum DeviceCommand {
     /// Stop the OSD of a disk and remove it from this host, with its data intact.
     ///
     /// Use it before you move a whole disk, or after any disk has failed. The OSD stays in the cluster.
-    #[command(after_help = examples!("nacre device eject /dev/nvme1n1", "nacre device eject osd.3"))]
     Eject(mounts::EjectArgs),
     /// Mount the directories of this host's whole disks.
     ///
@@ -52,12 +50,10 @@ pub enum DeviceCommand {
     /// Move an OSD's index and keys onto its own disk, by draining it and creating it again.
     ///
     /// Waits until other OSDs have all its data. After an interruption, repeat the command.
-    #[command(after_help = examples!("nacre device convert /dev/nvme1n1"))]
     Convert(convert::ConvertArgs),
     /// Encrypt this host's OSDs one at a time, by draining, erasing and creating each again.
     ///
     /// Hosts that run it at the same time take turns. After an interruption, repeat the command.
-    #[command(after_help = examples!("nacre device encrypt"))]
     Encrypt(convert::EncryptArgs),
 }
 

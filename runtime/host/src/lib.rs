@@ -52,7 +52,7 @@ use nacre_admin::status::Fsid;
 use nacre_admin::{auth, osd};
 use nacre_client::{ErrorCode, OpError};
 use nacre_console::output::{self, Format};
-use nacre_console::{ADMIN, Context, examples};
+use nacre_console::{ADMIN, Context, times};
 use nacre_procedures::osd_removal;
 use nacre_process::background::{DaemonName, FOLDER, daemons};
 use nacre_runtime::driver::{OpenOsdError, osd_identity};
@@ -140,14 +140,14 @@ pub struct JoinArgs {
 #[derive(Subcommand)]
 pub enum HostCommand {
     /// Create a join token, and print the `nacre join` command that uses it.
-    #[command(after_help = examples!(
-        "nacre host add",
-        "nacre host add --uses 10 --minutes 120 --osds-only",
-    ))]
     Add {
-        /// Minutes until the token expires.
-        #[arg(long, default_value_t = 60)]
-        minutes: u64,
+        /// Time until the token expires.
+        #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = times::seconds)]
+        expires: u64,
+        /// Like --expires, but a bare number means minutes.
+        #[arg(long, value_name = "DURATION", conflicts_with = "expires")]
+        #[arg(value_parser = times::seconds_in(0..=u64::MAX, Some(times::MINUTES)))]
+        minutes: Option<u64>,
         /// Number of times that the token can be used.
         #[arg(long, default_value_t = 1)]
         uses: u64,
@@ -157,7 +157,6 @@ pub enum HostCommand {
         osds_only: bool,
     },
     /// Show what new hosts or disks would move, before they join. Changes nothing.
-    #[command(after_help = examples!("nacre host plan h4 h5 --disk-size 4T --disk-size 4T"))]
     Plan {
         /// Names of new hosts, or of existing ones that gain disks.
         #[arg(required = true)]
@@ -179,7 +178,6 @@ pub enum HostCommand {
     /// Move all data off hosts gradually, so that they can be removed.
     ///
     /// Refused if the other hosts are too few or lack room. Monitors and metadata servers stay.
-    #[command(after_help = examples!("nacre host drain h4 h5"))]
     Drain {
         /// Host names, as `nacre osd tree` shows them.
         #[arg(required = true)]
@@ -198,7 +196,6 @@ pub enum HostCommand {
     /// Remove a stopped host: its OSDs, its monitor and its CRUSH bucket.
     ///
     /// Asks for the same confirmations as `nacre osd rm`.
-    #[command(after_help = examples!("nacre host rm h3"))]
     Rm {
         /// Host name, as `nacre osd tree` shows it.
         name: String,
@@ -216,7 +213,6 @@ pub enum HostCommand {
     ///
     /// Stops the daemons, rewrites their settings and credentials and this cluster's files in
     /// /etc/nacre, and starts the daemons again. Run it with the same pairs on every host.
-    #[command(after_help = examples!("nacre host renumber 10.0.0.1=10.1.0.1 10.0.0.2=10.1.0.2"))]
     Renumber(renumber::RenumberArgs),
     /// Restart this host's daemons without making data unavailable.
     ///
@@ -244,8 +240,8 @@ pub struct DaemonsArgs {
 impl HostCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
         match self {
-            HostCommand::Add { minutes, uses, osds_only } => {
-                add(context, minutes, uses, !osds_only)
+            HostCommand::Add { expires, minutes, uses, osds_only } => {
+                add(context, minutes.unwrap_or(expires), uses, !osds_only)
             }
             HostCommand::Plan { names, disk_bytes, device_class } => {
                 if disk_bytes.iter().any(|&bytes| bytes < machine::BYTES_MIN) {
@@ -275,12 +271,12 @@ impl HostCommand {
     }
 }
 
-fn add(context: &Context, minutes: u64, uses: u64, monitor: bool) -> anyhow::Result<()> {
+fn add(context: &Context, seconds: u64, uses: u64, monitor: bool) -> anyhow::Result<()> {
     let mut token = JoinToken::new(&context.credentials()?.ca_pem)?;
     let added = context.ask(&Add {
         id: token.id(),
         proof: token.proof(),
-        seconds: Some(minutes * 60),
+        seconds: Some(seconds),
         uses: Some(uses),
         monitor,
     })?;
@@ -288,8 +284,12 @@ fn add(context: &Context, minutes: u64, uses: u64, monitor: bool) -> anyhow::Res
     let json = json!({"id": token.id(), "token": token.to_string(), "until_ms": added.until_ms});
     output::print(context.format, &json, |_| {
         let times = if uses == 1 { "once".to_string() } else { format!("{uses} times") };
+        let lifetime = match seconds % 60 {
+            0 => format!("{} minutes", seconds / 60),
+            _ => format!("{seconds} seconds"),
+        };
         format!(
-            "Run this on the new machine, as root. It is valid {times}, for {minutes} minutes.\n\
+            "Run this on the new machine, as root. It is valid {times}, for {lifetime}.\n\
              Keep it secret: anyone who has the token can join.\n\n    nacre join {token}"
         )
     });

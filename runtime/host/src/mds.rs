@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use clap::Subcommand;
-use nacre_console::{Context, auth, examples, output};
+use nacre_console::{Context, auth, output};
 use nacre_daemon::Settings;
 use nacre_net::host::host_name;
 use nacre_types::EntityName;
@@ -18,9 +18,6 @@ pub enum MdsCommand {
     ///
     /// Start the server with `nacre daemon mds`. Create two on different hosts, so that one is a
     /// standby.
-    #[command(after_help = examples!(
-        "nacre mds create a --dir /var/lib/nacre/mds.a --address 10.0.0.1:6900",
-    ))]
     Create {
         /// Server name, such as `a` for mds.a.
         name: String,

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use nacre_admin::mon::{Add, Added, Dump, Rm, Stat};
 use nacre_client::{ErrorCode, OpError};
 use nacre_console::auth::all_caps;
-use nacre_console::{Context, auth, examples, output};
+use nacre_console::{Context, auth, output};
 use nacre_daemon::Settings;
 use nacre_mon::{Bootstrap, Mon};
 use nacre_procedures::mon_removal;
@@ -51,20 +51,14 @@ pub enum MonCommand {
     ///
     /// Run it on the surviving monitor's host, while the OSDs run: it takes the newest osdmap from
     /// them. Afterwards, start the monitor and add new ones.
-    #[command(after_help = examples!("nacre mon force-quorum --dir /var/lib/nacre/mon.h3"))]
     ForceQuorum(force_quorum::ForceQuorumArgs),
     /// Encrypt a stopped monitor's secrets with a passphrase, a TPM, or OpenBao or Vault.
-    #[command(after_help = examples!("nacre mon seal --dir /var/lib/nacre/mon.h1 --tpm"))]
     Seal(crate::sealing::SealArgs),
     /// Give a sealed monitor the passphrase that it waits for.
     Unlock(crate::sealing::UnlockArgs),
     /// Create a new cluster's CA, monitor directories and administrator's credential.
     ///
     /// Starts no daemons. Use this in place of `nacre init` when your own tooling deploys them.
-    #[command(after_help = examples!(
-        "nacre mon bootstrap --out cluster --mon a=10.0.0.1:6789 \\",
-        "    --mon b=10.0.0.2:6789 --mon c=10.0.0.3:6789",
-    ))]
     Bootstrap(BootstrapArgs),
 }
 

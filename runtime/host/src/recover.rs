@@ -6,7 +6,7 @@ use crate::{force_quorum, mon};
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use nacre_admin::text::utc;
-use nacre_console::{Context, examples, output};
+use nacre_console::{Context, output};
 use nacre_daemon::Settings;
 use nacre_daemon::recovery_files::{COPY_FILE, KEY_FILE};
 use nacre_maps::{MonMap, OsdInfo, OsdMap};
@@ -31,7 +31,6 @@ const OLD_COPY_MS: u64 = 300_000;
 const STOPPED_TOGETHER_MS: u64 = 10_000;
 
 #[derive(Args)]
-#[command(after_help = examples!("nacre recover --from-osds --key recovery.key"))]
 pub struct RecoverArgs {
     /// Take the monitors' state from the copy that the OSDs keep. Required.
     #[arg(long, required = true)]

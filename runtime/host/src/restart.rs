@@ -11,8 +11,8 @@ use clap::Args;
 use nacre_admin::pg::Pg;
 use nacre_admin::{fs, mon, osd};
 use nacre_client::{ErrorCode, OpError};
-use nacre_console::Context;
 use nacre_console::output::{self, progress};
+use nacre_console::{Context, times};
 use nacre_daemon::Settings;
 use nacre_procedures::pg;
 use nacre_process::background::{DaemonName, FOLDER, Folder, daemons};
@@ -35,9 +35,11 @@ pub struct RestartArgs {
     /// Parent directory of the daemons' directories.
     #[arg(long, value_name = "D", default_value = FOLDER)]
     dir: PathBuf,
-    /// How long each step waits for the cluster before the command fails.
-    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
-    wait: u32,
+    /// How long each step waits for the cluster before the command fails. A bare number means
+    /// seconds.
+    #[arg(long, value_name = "DURATION", default_value = "10m")]
+    #[arg(value_parser = times::seconds_in(0..=u32::MAX.into(), Some(times::SECONDS)))]
+    wait: u64,
     /// Also restart OSDs of a pool that has no copy to spare, whose I/O then pauses.
     #[arg(long)]
     force: bool,
@@ -125,7 +127,7 @@ impl Restart<'_> {
             bar.set_message(nacre_admin::text::printable(&reason, 200));
             let seconds = self.args.wait;
             ensure!(
-                began.elapsed().as_secs() < seconds.into(),
+                began.elapsed().as_secs() < seconds,
                 "gave up after {seconds} s, because {reason}. See `nacre health detail`, then run \
                  this command again"
             );

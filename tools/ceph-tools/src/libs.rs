@@ -6,7 +6,7 @@ mod machine;
 
 use anyhow::{Context as _, ensure};
 use clap::Subcommand;
-use nacre_console::{Context, examples, output};
+use nacre_console::{Context, output};
 use std::env;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
@@ -36,7 +36,6 @@ pub enum LibsCommand {
     ///
     /// They are in the directory that NACRE_CEPH_LIBS names, or else in `ceph` beside this program,
     /// or else in /usr/lib/nacre/ceph.
-    #[command(after_help = examples!("nacre ceph-libs run qemu-img create rbd:rbd/vm1 10G"))]
     Run {
         /// Program and its arguments.
         #[arg(required = true, trailing_var_arg = true)]

@@ -23,7 +23,7 @@ mod up;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use layout::Layout;
-use nacre_console::{Context, examples, output};
+use nacre_console::{Context, output};
 use nacre_process::background::{self, DaemonName};
 use nacre_types::parse_size;
 use serde_json::json;
@@ -43,7 +43,6 @@ pub enum DevCommand {
     /// Create a development cluster in a directory, or resume it.
     ///
     /// Prints `ready` once the cluster accepts writes.
-    #[command(after_help = examples!("nacre dev up --demo", "nacre dev up --dir /tmp/nacre --osds 3 --size 2G --fs"))]
     Up(UpArgs),
     /// Stop all daemons and the demo. The data stays, and `nacre dev up` resumes the cluster.
     Down(DirArgs),

@@ -20,7 +20,7 @@ pub struct Place {
 
 #[derive(Args)]
 pub struct Target {
-    /// POOL/IMAGE or POOL/NAMESPACE/IMAGE, or POOL for everything in it.
+    /// image:POOL/IMAGE, subvolume:FS/NAME, or POOL for all its images. `image:` is optional.
     #[arg(value_name = "NAME")]
     pub name: String,
     /// The name is that of a group of images: POOL/GROUP.

@@ -21,7 +21,7 @@ pub enum WebhookCommand {
         /// The URL that events are posted to.
         url: String,
         /// An account whose buckets may use it; repeat for more.
-        #[arg(long, required = true)]
+        #[arg(long = "account", visible_alias = "user", value_name = "ACCOUNT", required = true)]
         user: Vec<String>,
         /// File with a bearer token, or with the whole value of the Authorization header.
         #[arg(long, value_name = "FILE")]

@@ -8,7 +8,7 @@ use crate::s3::GC;
 use anyhow::Context as _;
 use clap::Args;
 use nacre_bucket::{Gc, PieceCache};
-use nacre_console::Context;
+use nacre_console::{Context, times};
 use nacre_gateway::parse_size;
 use nacre_net::client::connect;
 use nacre_net::reactor::block_on;
@@ -82,8 +82,10 @@ pub struct ServeArgs {
     /// Memory for caching object content that is read repeatedly. 0 disables the cache.
     #[arg(long, value_name = "SIZE", default_value = "128M", value_parser = parse_size)]
     cache_memory: u64,
-    /// For tests only: the length of a day in lifecycle rules, for all buckets of the pool.
-    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    /// For tests only: the length of a day in lifecycle rules, for all buckets of the pool. A bare
+    /// number means seconds.
+    #[arg(long, value_name = "DURATION")]
+    #[arg(value_parser = times::seconds_in(1..=86_400, Some(times::SECONDS)))]
     lifecycle_day: Option<u64>,
     /// Accept virtual-hosted-style requests to BUCKET.DOMAIN; repeat for more domains.
     #[arg(long, value_name = "DOMAIN", value_parser = domain)]

@@ -24,7 +24,8 @@ const FENCE_DURATION: Duration = Duration::from_secs(24 * 3600);
 pub enum ClientCommand {
     /// List mounts, the files they write, and the locks they hold or wait for.
     Ls {
-        /// List only the mounts of this file system and its subvolumes.
+        /// List only the mounts of this file system and its subvolumes, or of the subvolume
+        /// FS/NAME.
         fs: Option<String>,
         /// List only the mounts of this subvolume.
         #[arg(long, value_name = "NAME", requires = "fs")]
@@ -32,7 +33,7 @@ pub enum ClientCommand {
     },
     /// Fence a mount and release its locks and files. Its buffered writes are lost.
     Evict {
-        /// File system name.
+        /// File system name, or FS/NAME for a subvolume.
         fs: String,
         /// Client ID from `nacre fs client ls`.
         id: u64,

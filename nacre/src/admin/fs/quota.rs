@@ -1,7 +1,6 @@
 //! `nacre fs quota`: shows and sets the quotas of directories, without a mount.
 
 use crate::admin::Context;
-use crate::cli::examples;
 use crate::output;
 use clap::{ArgGroup, Args, Subcommand};
 use nacre_admin::Answer as _;
@@ -14,12 +13,10 @@ use nacre_gateway::parse_size;
 #[derive(Subcommand)]
 pub enum QuotaCommand {
     /// Show a directory's quota, and the bytes and files below it.
-    #[command(after_help = examples!("nacre fs quota get files /team"))]
     Get(Directory),
     /// List the directories that have a quota. This reads all inodes.
     Ls(super::snapshot::TreeArgs),
     /// Limit the bytes or the files below a directory.
-    #[command(after_help = examples!("nacre fs quota set files /team --max-bytes 10G"))]
     #[command(group(ArgGroup::new("limits").required(true).multiple(true)))]
     Set {
         #[command(flatten)]
@@ -35,7 +32,7 @@ pub enum QuotaCommand {
 
 #[derive(Args)]
 pub struct Directory {
-    /// File system name.
+    /// File system name, or FS/NAME for a subvolume.
     fs: String,
     /// Directory, from the root of the file system or subvolume.
     path: String,

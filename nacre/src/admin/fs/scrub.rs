@@ -1,7 +1,6 @@
 //! `nacre fs scrub`: checks and repairs a file system and its subvolumes, one tree at a time.
 
 use crate::admin::Context;
-use crate::cli::examples;
 use crate::output::{self, progress};
 use anyhow::ensure;
 use clap::{Args, Subcommand};
@@ -18,10 +17,6 @@ pub enum ScrubCommand {
     ///
     /// Waits for the result, and fails if damage remains. If you interrupt the command, the
     /// metadata server finishes the file system or subvolume that it is checking.
-    #[command(after_help = examples!(
-        "nacre fs scrub start files --all",
-        "nacre fs scrub start files --subvolume web --repair",
-    ))]
     Start {
         #[command(flatten)]
         target: Target,
@@ -42,7 +37,7 @@ pub enum ScrubCommand {
 
 #[derive(Args)]
 pub struct Target {
-    /// File system name.
+    /// File system name, or FS/NAME for a subvolume.
     fs: String,
     /// Use this subvolume instead of the file system's own directory tree.
     #[arg(long, value_name = "NAME")]

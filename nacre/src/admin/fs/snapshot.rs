@@ -2,7 +2,6 @@
 
 use super::subvolume::print;
 use crate::admin::Context;
-use crate::cli::examples;
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
 use nacre_admin::Answer as _;
@@ -15,7 +14,7 @@ use serde_json::json;
 
 #[derive(Args)]
 pub struct TreeArgs {
-    /// File system name.
+    /// File system name, or FS/NAME for a subvolume.
     pub fs: String,
     /// Subvolume name, or its ID, such as @7.
     #[arg(long, value_name = "NAME")]
@@ -46,7 +45,6 @@ pub struct DirectoryArgs {
 #[derive(Subcommand)]
 pub enum SnapshotCommand {
     /// Take a snapshot of a directory. Mounts can read it in .snap, but cannot remove it.
-    #[command(after_help = examples!("nacre fs snapshot create files monday --path /home"))]
     Create {
         #[command(flatten)]
         directory: DirectoryArgs,
@@ -84,7 +82,6 @@ pub enum SnapshotCommand {
     /// Show or set how many snapshots users may take with mkdir.
     ///
     /// A file system's limit also applies to each subvolume that has none of its own.
-    #[command(after_help = examples!("nacre fs snapshot limit files --max 0"))]
     Limit {
         #[command(flatten)]
         tree: TreeArgs,

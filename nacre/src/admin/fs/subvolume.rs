@@ -5,7 +5,6 @@ pub mod trash;
 
 use super::snapshot::TreeArgs;
 use crate::admin::Context;
-use crate::cli::examples;
 use crate::output;
 use crate::units::parse_size;
 use anyhow::Context as _;
@@ -14,7 +13,7 @@ use nacre_admin::Answer as _;
 use nacre_admin::subvolume::{Authorize, Deauthorize, Page, Subvolume, by_id};
 use nacre_client::fs::subvolume::{NewSubvolume, Subvolumes};
 use nacre_client::{Cluster, ErrorCode};
-use nacre_console::auth;
+use nacre_console::{auth, times};
 use nacre_types::EntityName;
 use serde::Serialize;
 use serde_json::json;
@@ -44,7 +43,6 @@ impl Target {
 #[derive(Subcommand)]
 pub enum SubvolumeCommand {
     /// Create an empty subvolume.
-    #[command(after_help = examples!("nacre fs subvolume create files web --size 10G --uid 1000"))]
     Create {
         /// File system name.
         fs: String,
@@ -73,7 +71,6 @@ pub enum SubvolumeCommand {
     /// Change a subvolume's size, also while it is mounted.
     ///
     /// A size below its usage is refused.
-    #[command(after_help = examples!("nacre fs subvolume resize files web 20G"))]
     Resize {
         #[command(flatten)]
         target: Target,
@@ -96,9 +93,6 @@ pub enum SubvolumeCommand {
     /// Give a client access to one subvolume, and create the client if necessary.
     ///
     /// The client keeps its access to other subvolumes.
-    #[command(after_help = examples!(
-        "nacre fs subvolume authorize files web client.web -o web.nacre",
-    ))]
     Authorize {
         #[command(flatten)]
         target: Target,
@@ -121,23 +115,26 @@ pub enum SubvolumeCommand {
     /// Move a subvolume and its snapshots to the trash, which frees its name.
     ///
     /// A mounted subvolume is refused. Its clones are not affected.
-    #[command(after_help = examples!("nacre fs subvolume rm files web --keep 168"))]
     Rm {
         #[command(flatten)]
         target: Target,
-        /// Keep it in the trash for this many hours.
-        #[arg(long, value_name = "HOURS", default_value_t = 24)]
-        #[arg(value_parser = clap::value_parser!(u32).range(1..))]
-        keep: u32,
+        /// Keep it in the trash for this long.
+        #[arg(long, value_name = "DURATION", default_value = "24h")]
+        #[arg(value_parser = times::seconds_in(1..=times::KEEP_SECONDS_MAX, None))]
+        keep_for: u64,
+        /// Like --keep-for, but a bare number means hours.
+        #[arg(long, value_name = "DURATION", conflicts_with = "keep_for")]
+        #[arg(value_parser = times::seconds_in(1..=times::KEEP_SECONDS_MAX, Some(times::HOURS)))]
+        keep: Option<u64>,
         /// Delete it permanently instead.
-        #[arg(long, conflicts_with = "keep")]
+        #[arg(long, conflicts_with_all = ["keep", "keep_for"])]
         now: bool,
         /// Keep the snapshots that commands took until you remove them, even after the deletion.
         #[arg(long)]
         retain_snapshots: bool,
     },
     /// Create, list, clone, roll back to and remove the snapshots of a subvolume.
-    #[command(subcommand)]
+    #[command(subcommand, visible_alias = "snap")]
     Snapshot(snapshot::SnapshotCommand),
 }
 
@@ -256,8 +253,14 @@ impl SubvolumeCommand {
             SubvolumeCommand::Deauthorize { target: Target { fs, name }, entity } => {
                 context.run(&Deauthorize { fs, name, entity: entity.into() })
             }
-            SubvolumeCommand::Rm { target: Target { fs, name }, keep, now, retain_snapshots } => {
-                let keep = Duration::from_secs(if now { 0 } else { 3600 * u64::from(keep) });
+            SubvolumeCommand::Rm {
+                target: Target { fs, name },
+                keep_for,
+                keep,
+                now,
+                retain_snapshots,
+            } => {
+                let keep = Duration::from_secs(if now { 0 } else { keep.unwrap_or(keep_for) });
                 let removed = context.with_cluster(async |cluster: Cluster| {
                     Ok(remove(&cluster, &fs, &name, keep, retain_snapshots).await?)
                 })?;

@@ -1,8 +1,7 @@
-//! `nacre s3 user` and `nacre s3 key`.
+//! `nacre s3 account` and `nacre s3 key`.
 
 use super::{open, open_or_make, require_level};
 use crate::admin::Context;
-use crate::cli::examples;
 use crate::output;
 use anyhow::Context as _;
 use clap::Subcommand;
@@ -15,16 +14,17 @@ use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
 const NAME_BYTES_MAX: usize = 64;
+/// The lifetime in seconds of a key that does not expire.
+const NEVER: u64 = u64::MAX;
 
 #[derive(Subcommand)]
 pub enum UserCommand {
     /// Create an account, and print its first access key.
     ///
     /// The secret key is shown only once. Creates the pool if necessary.
-    #[command(after_help = examples!("nacre s3 user create alice"))]
     Create {
         /// Account name: 1 to 64 letters, digits, `-`, `_`, `.` or `@`.
-        #[arg(value_parser = name)]
+        #[arg(value_name = "ACCOUNT", value_parser = name)]
         user: String,
         /// Allow the name of a deleted account. The new account gets all access that the old one had.
         #[arg(long)]
@@ -33,6 +33,7 @@ pub enum UserCommand {
     /// Limit the number of an account's buckets.
     Set {
         /// Account name.
+        #[arg(value_name = "ACCOUNT")]
         user: String,
         /// A number, or `none`.
         #[arg(long, value_name = "N")]
@@ -43,6 +44,7 @@ pub enum UserCommand {
     /// Delete an account and its access keys. Refused while it owns a bucket.
     Rm {
         /// Account name.
+        #[arg(value_name = "ACCOUNT")]
         user: String,
     },
 }
@@ -50,9 +52,9 @@ pub enum UserCommand {
 #[derive(Subcommand)]
 pub enum KeyCommand {
     /// Create another access key for an account. The secret key is shown only once.
-    #[command(after_help = examples!("nacre s3 key create alice --policy read-only.json"))]
     Create {
         /// Account name.
+        #[arg(value_name = "ACCOUNT")]
         user: String,
         /// Limit the key to what this JSON policy allows. It cannot exceed the account's rights.
         #[arg(long, value_name = "FILE")]
@@ -69,13 +71,13 @@ pub enum KeyCommand {
         details: Details,
     },
     /// Import access keys from another store, and create their accounts.
-    #[command(after_help = examples!("nacre s3 key import users.json"))]
     Import {
         /// JSON from `radosgw-admin user info` or `mc admin cluster iam export`, or objects with
         /// user, access_key and secret_key. `-` is standard input.
         file: PathBuf,
         /// Give all keys to this account.
-        #[arg(long, value_parser = name)]
+        #[arg(long = "account", visible_alias = "user")]
+        #[arg(value_name = "ACCOUNT", value_parser = name)]
         user: Option<String>,
         /// Limit the keys to what this JSON policy allows. Keys with their own are then skipped.
         #[arg(long, value_name = "FILE")]
@@ -84,6 +86,7 @@ pub enum KeyCommand {
     /// List access keys, without their secret keys.
     Ls {
         /// List only the keys of this account.
+        #[arg(value_name = "ACCOUNT")]
         user: Option<String>,
     },
     /// Revoke an access key on all gateways.
@@ -99,11 +102,21 @@ pub struct Details {
     #[arg(long, value_name = "TEXT")]
     label: Option<String>,
     /// The key stops working after this time, such as 12h or 90d, or `never`.
-    #[arg(long, value_name = "DURATION")]
-    expires: Option<String>,
+    #[arg(long, value_name = "DURATION", value_parser = lifetime)]
+    expires: Option<u64>,
     /// Whether the key works. Its owner can activate it again, so remove a key that has leaked.
     #[arg(long, value_name = "BOOL")]
     active: Option<bool>,
+}
+
+fn lifetime(text: &str) -> Result<u64, String> {
+    if text == "never" {
+        return Ok(NEVER);
+    }
+    match nacre_console::times::seconds(text)? {
+        seconds if seconds < 1 << 32 => Ok(seconds),
+        _ => Err("it is over a century: write 'never'".into()),
+    }
 }
 
 impl Details {
@@ -119,14 +132,7 @@ impl Details {
             self.label.iter().all(is_plain),
             "a label is one line of at most 256 bytes"
         );
-        let seconds = self
-            .expires
-            .as_deref()
-            .filter(|text| *text != "never")
-            .map(nacre_console::times::seconds);
-        let seconds =
-            seconds.transpose().map_err(anyhow::Error::msg).context("invalid --expires")?;
-        anyhow::ensure!(seconds < Some(1 << 32), "--expires is over a century: write 'never'");
+        let seconds = self.expires.filter(|&seconds| seconds != NEVER);
         let expires_ms = seconds.map(|seconds| store.pool().cluster().wall_ms() + seconds * 1000);
         // A marked key without an entry was a user's, and must not become the account's own.
         let is_marked = match store.key(id).await {

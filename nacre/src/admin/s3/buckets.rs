@@ -15,16 +15,17 @@ pub enum BucketCommand {
     /// List buckets and their owners.
     Ls {
         /// List only the buckets of this account.
-        #[arg(long)]
+        #[arg(long = "account", visible_alias = "user", value_name = "ACCOUNT")]
         user: Option<String>,
     },
     /// Give a bucket, and its owner's objects in it, to another account.
     ///
     /// Its notifications end. A replicated bucket is refused.
     Chown {
-        /// Bucket name.
+        /// Bucket, as BUCKET or POOL/BUCKET.
         bucket: String,
         /// The new owner's account.
+        #[arg(value_name = "ACCOUNT")]
         user: String,
         /// Keep the bucket's policy, ACL and lifecycle rules, which may grant access to the former
         /// owner or delete the new one's objects.
@@ -33,7 +34,7 @@ pub enum BucketCommand {
     },
     /// Delete an empty bucket.
     Rm {
-        /// Bucket name.
+        /// Bucket, as BUCKET or POOL/BUCKET.
         bucket: String,
     },
 }

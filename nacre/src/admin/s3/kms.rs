@@ -2,7 +2,6 @@
 
 use super::{open, open_or_make, require_level};
 use crate::admin::Context;
-use crate::cli::examples;
 use crate::output;
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
@@ -13,7 +12,6 @@ use serde_json::{Value, json};
 #[derive(Subcommand)]
 pub enum KmsCommand {
     /// Create a master key, which clients name as their KMS key ID. Every account can use it.
-    #[command(after_help = examples!("nacre s3 kms create backups"))]
     Create {
         /// Key name: 1 to 64 letters, digits, `-`, `_` or `.`.
         key: String,

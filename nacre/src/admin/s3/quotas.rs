@@ -2,7 +2,6 @@
 
 use super::{open, require_level};
 use crate::admin::Context;
-use crate::cli::examples;
 use crate::output;
 use clap::{ArgGroup, Args, Subcommand};
 use nacre_bucket::{ANONYMOUS, Error, Limits, QuotaSubject, Store};
@@ -14,7 +13,7 @@ use serde_json::{Value, json};
 #[group(required = true, multiple = false)]
 pub struct Subject {
     /// All buckets that this account owns, together.
-    #[arg(long)]
+    #[arg(long = "account", visible_alias = "user", value_name = "ACCOUNT")]
     user: Option<String>,
     /// One bucket.
     #[arg(long)]
@@ -27,7 +26,6 @@ pub enum QuotaCommand {
     ///
     /// A limit that is not given stays as it is. Writes that would exceed a limit fail with
     /// QuotaExceeded. Data that is already above it stays.
-    #[command(after_help = examples!("nacre s3 quota set --user alice --size 100G"))]
     #[command(group(ArgGroup::new("limits").required(true).multiple(true)))]
     Set {
         #[command(flatten)]
@@ -52,7 +50,7 @@ pub enum QuotaCommand {
 #[group(required = true, multiple = false)]
 pub struct Sender {
     /// Requests that this account signs.
-    #[arg(long)]
+    #[arg(long = "account", visible_alias = "user", value_name = "ACCOUNT")]
     user: Option<String>,
     /// All unsigned requests together.
     #[arg(long)]
@@ -62,7 +60,6 @@ pub struct Sender {
 #[derive(Subcommand)]
 pub enum RateCommand {
     /// Set a limit for each gateway. Further requests fail with SlowDown, which clients retry.
-    #[command(after_help = examples!("nacre s3 rate set --user alice --requests 200"))]
     Set {
         #[command(flatten)]
         sender: Sender,

@@ -7,16 +7,25 @@ use crate::output;
 use clap::Args;
 use nacre_bucket::{DAY, Error, QuotaSubject};
 use nacre_client::Cluster;
+use nacre_console::times;
 use serde_json::{Value, json};
 
 #[derive(Args)]
 pub struct UsageArgs {
     /// Show only the buckets and the requests of this account.
-    #[arg(long)]
+    #[arg(long = "account", visible_alias = "user", value_name = "ACCOUNT")]
     user: Option<String>,
-    /// Count the requests of this many days in UTC, today included.
-    #[arg(long, default_value_t = 30, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=366))]
+    /// Count the requests of this many days in UTC, today included. Also takes a duration of
+    /// whole days, such as 2w.
+    #[arg(long, default_value_t = 30, value_name = "DURATION", value_parser = days)]
     days: u64,
+}
+
+fn days(text: &str) -> Result<u64, String> {
+    match times::count(&times::with_unit(text, Some(times::DAYS)), times::DAYS)? {
+        days @ 1..=366 => Ok(days),
+        _ => Err("it must be from 1 to 366 days".into()),
+    }
 }
 
 impl UsageArgs {

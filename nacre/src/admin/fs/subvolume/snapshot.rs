@@ -2,7 +2,6 @@
 
 use super::{Target, call, parse_limit, print, print_ready};
 use crate::admin::Context;
-use crate::cli::examples;
 use clap::Subcommand;
 use nacre_admin::Answer as _;
 use nacre_admin::subvolume::{Metadata, SnapshotPage};
@@ -13,7 +12,6 @@ use serde_json::json;
 #[derive(Subcommand)]
 pub enum SnapshotCommand {
     /// Take a snapshot. Mounts can read it in .snap, but cannot remove it.
-    #[command(after_help = examples!("nacre fs subvolume snapshot create files web monday"))]
     Create {
         #[command(flatten)]
         target: Target,
@@ -25,7 +23,6 @@ pub enum SnapshotCommand {
     /// Create a writable subvolume from a snapshot, without copying data.
     ///
     /// Repeating the command succeeds until the clone is changed.
-    #[command(after_help = examples!("nacre fs subvolume snapshot clone files web monday staging"))]
     Clone {
         #[command(flatten)]
         source: Target,
@@ -38,7 +35,6 @@ pub enum SnapshotCommand {
         size: Option<u64>,
     },
     /// Return a subvolume that is not mounted to a snapshot. All its snapshots stay.
-    #[command(after_help = examples!("nacre fs subvolume snapshot rollback files web monday"))]
     Rollback {
         #[command(flatten)]
         target: Target,

@@ -2,7 +2,6 @@
 
 use super::{Target, call, print, print_list, print_ready};
 use crate::admin::Context;
-use crate::cli::examples;
 use crate::output::confirm;
 use clap::Subcommand;
 use nacre_admin::subvolume::{State, Subvolume, by_id};
@@ -15,7 +14,6 @@ pub enum TrashCommand {
         fs: String,
     },
     /// Restore a subvolume with its snapshots and its clients' access.
-    #[command(after_help = examples!("nacre fs trash restore files web"))]
     Restore {
         #[command(flatten)]
         target: Target,
@@ -24,9 +22,8 @@ pub enum TrashCommand {
         new_name: Option<String>,
     },
     /// Permanently delete subvolumes in the trash before they expire.
-    #[command(after_help = examples!("nacre fs trash purge files web --yes"))]
     Purge {
-        /// File system name.
+        /// File system name, or FS/NAME for a subvolume.
         fs: String,
         /// Former name of the subvolume, or its ID, such as @7.
         #[arg(required_unless_present = "all")]
