@@ -1,6 +1,7 @@
 //! Ids of buckets, blobs and uploads: 16 bytes that were never used before, and their text.
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use nacre_client::Cluster;
 use nacre_index::ID_BYTES;
 
@@ -16,18 +17,12 @@ pub(crate) fn fresh_number(cluster: &Cluster) -> u64 {
 
 /// An id as text, two lower-case digits for each byte, as it stands in names of objects.
 pub fn hex(id: &[u8]) -> String {
-    let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value)]);
-    id.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
+    HEXLOWER.encode(id)
 }
 
 /// An id from its text, if it is one.
 pub fn unhex(text: &str) -> Option<Bytes> {
-    let digits = text.len() == 2 * ID_BYTES
-        && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-    digits
-        .then(|| (0..text.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>())?
-        .map(Bytes::from)
+    HEXLOWER.decode(text.as_bytes()).ok().filter(|id| id.len() == ID_BYTES).map(Bytes::from)
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ mod shared_port;
 pub use shared_port::{Joins, is_join};
 
 use crate::tls::{Credentials, Identity, MonAddress};
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use nacre_types::{EntityName, Shares};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
@@ -91,20 +92,9 @@ pub struct JoinAnswer {
     pub mons: Vec<MonAddress>,
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn unhex<const N: usize>(text: &str) -> Option<[u8; N]> {
-    let digit = |byte: u8| char::from(byte).to_digit(16).map(|digit| digit as u8);
-    let bytes =
-        text.as_bytes().chunks(2).map(|pair| Some(digit(pair[0])? << 4 | digit(*pair.get(1)?)?));
-    bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()
-}
-
 /// What monitors keep of a secret.
 fn proof(secret: &[u8]) -> String {
-    hex(ring::digest::digest(&ring::digest::SHA256, secret).as_ref())
+    HEXLOWER.encode(ring::digest::digest(&ring::digest::SHA256, secret).as_ref())
 }
 
 impl JoinToken {
@@ -122,19 +112,19 @@ impl JoinToken {
 
     /// The name under which monitors keep the token, in hexadecimal digits. It is no secret.
     pub fn id(&self) -> String {
-        hex(&self.id)
+        HEXLOWER.encode(&self.id)
     }
 
     /// What monitors keep in place of the secret: the SHA-256 of its hexadecimal digits.
     pub fn proof(&self) -> String {
-        proof(hex(&self.secret).as_bytes())
+        proof(HEXLOWER.encode(&self.secret).as_bytes())
     }
 }
 
 impl fmt::Display for JoinToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let all = [&self.ca[..], &self.id, &self.secret].concat();
-        write!(f, "{PREFIX}{}.{}", self.monitors.join(","), hex(&all))
+        write!(f, "{PREFIX}{}.{}", self.monitors.join(","), HEXLOWER.encode(&all))
     }
 }
 
@@ -158,7 +148,9 @@ impl FromStr for JoinToken {
             .strip_prefix(PREFIX)
             .and_then(|text| text.rsplit_once('.'))
             .ok_or_else(refuse)?;
-        let all: [u8; CA_BYTES + ID_BYTES + SECRET_BYTES] = unhex(rest).ok_or_else(refuse)?;
+        let bytes = HEXLOWER_PERMISSIVE.decode(rest.as_bytes()).map_err(|_| refuse())?;
+        let all: [u8; CA_BYTES + ID_BYTES + SECRET_BYTES] =
+            bytes.try_into().map_err(|_| refuse())?;
         let (ca, rest) = all.split_first_chunk().ok_or_else(refuse)?;
         let (id, rest) = rest.split_first_chunk().ok_or_else(refuse)?;
         let (secret, _) = rest.split_first_chunk().ok_or_else(refuse)?;
@@ -252,7 +244,7 @@ pub async fn join(
     let identity = Identity::generate().map_err(broken)?;
     let request = JoinRequest {
         id: token.id(),
-        secret: hex(&token.secret),
+        secret: HEXLOWER.encode(&token.secret),
         host: host.into(),
         entity: entity.to_string(),
         csr: identity.signing_request(&entity).map_err(broken)?,

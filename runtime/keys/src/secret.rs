@@ -1,6 +1,7 @@
 //! Creating secrets, passing them to programs, and erasing them.
 
 use anyhow::{Context as _, Result};
+use data_encoding::HEXLOWER;
 use rustix::fs::{MemfdFlags, memfd_create};
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
@@ -14,7 +15,7 @@ pub(crate) fn random() -> Result<[u8; 32]> {
 
 /// 256 random bits in hexadecimal digits.
 pub fn random_hex() -> Result<String> {
-    Ok(random()?.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(HEXLOWER.encode(&random()?))
 }
 
 /// A file in memory, which a child process can open by its path.

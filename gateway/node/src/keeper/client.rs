@@ -2,6 +2,7 @@
 //! one if that dies.
 
 use super::{OK, receive, send};
+use data_encoding::HEXLOWER;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};
 use std::collections::BTreeMap;
@@ -68,8 +69,7 @@ impl Keeper {
     /// error means that no keeper has replied, or one that cannot do this.
     pub fn write(&self, descriptor: BorrowedFd<'_>, bytes: &[u8]) -> io::Result<io::Result<()>> {
         let connection = self.shared.connect()?;
-        let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-        send(&connection, &format!("write {digits}"), Some(descriptor))?;
+        send(&connection, &format!("write {}", HEXLOWER.encode(bytes)), Some(descriptor))?;
         let answer = receive(&connection)?.map(|(answer, _)| answer);
         match answer.as_ref().and_then(|answer| answer.strip_prefix("errno ")?.parse().ok()) {
             Some(errno) => Ok(Err(io::Error::from_raw_os_error(errno))),

@@ -1,6 +1,7 @@
 //! The keeper's process: holds descriptors by name, and writes to one on request.
 
 use super::{OK, receive, send};
+use data_encoding::HEXLOWER_PERMISSIVE;
 use rustix::net::sockopt::{Timeout, set_socket_timeout, socket_peercred};
 use rustix::net::{
     AddressFamily, SocketAddrUnix, SocketFlags, SocketType, accept_with, bind, connect, listen,
@@ -113,8 +114,7 @@ fn serve(connection: &OwnedFd, kept: &Kept) -> io::Result<()> {
 }
 
 fn write(descriptor: &OwnedFd, digits: &str) -> String {
-    let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    let bytes: Option<Vec<u8>> = (0..digits.len()).step_by(2).map(byte).collect();
+    let bytes = HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).ok();
     match bytes.map(|bytes| rustix::io::write(descriptor, &bytes)) {
         Some(Ok(_)) => OK.into(),
         Some(Err(errno)) => format!("errno {}", errno.raw_os_error()),

@@ -4,6 +4,7 @@
 //! monitor can check it without a quorum, nothing is stored, and removing the entity revokes it.
 //! While the CA is being replaced, the tokens of both keys are valid.
 
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use nacre_mon::Mon;
 use nacre_types::EntityName;
 use ring::hmac;
@@ -20,8 +21,7 @@ fn keys_and_message(mon: &Mon, entity: &EntityName) -> Option<(Vec<hmac::Key>, S
 pub fn issue(mon: &Mon, entity: &EntityName) -> Option<String> {
     let (keys, message) = keys_and_message(mon, entity)?;
     let signature = hmac::sign(keys.first()?, message.as_bytes());
-    let hex = signature.as_ref().iter().map(|byte| format!("{byte:02x}"));
-    Some(format!("{entity}.{}", hex.collect::<String>()))
+    Some(format!("{entity}.{}", HEXLOWER.encode(signature.as_ref())))
 }
 
 /// A well-formed token, which may not be valid.
@@ -34,8 +34,7 @@ impl Token {
     /// Parses the value of an `Authorization` header.
     pub fn parse(header: &str) -> Option<Token> {
         let (entity, hex) = header.strip_prefix("Bearer ")?.rsplit_once('.')?;
-        let byte = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
-        let signature = (0..hex.len()).step_by(2).map(byte).collect::<Option<_>>()?;
+        let signature = HEXLOWER_PERMISSIVE.decode(hex.as_bytes()).ok()?;
         Some(Token { entity: entity.parse().ok()?, signature })
     }
 

@@ -5,6 +5,7 @@
 //! and the token shows the daemon which connection is the dialer's.
 
 use super::handshake::{Secret, random};
+use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -41,7 +42,7 @@ impl LocalAddress {
     }
 
     fn path(&self) -> String {
-        self.name.iter().fold("\0nacre-".to_owned(), |path, byte| path + &format!("{byte:02x}"))
+        format!("\0nacre-{}", HEXLOWER.encode(&self.name))
     }
 }
 
