@@ -1,7 +1,6 @@
 //! Sends requests, with timeouts and retries.
 
 use crate::config::parse_endpoint;
-use crate::request::sha256;
 use crate::{Config, Element, Error, Request, Result};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
@@ -11,6 +10,7 @@ use hyper::body::{Frame, Incoming};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::{self, connect::HttpConnector};
 use hyper_util::rt::TokioExecutor;
+use nacre_sigv4::{UNSIGNED, sha256};
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -145,7 +145,7 @@ impl Client {
         length: u64,
         content: impl Stream<Item = Result<Bytes>>,
     ) -> Result<Reply> {
-        let response = self.exchange(request, "UNSIGNED-PAYLOAD", length, content).await?;
+        let response = self.exchange(request, UNSIGNED, length, content).await?;
         self.collect(response, DOCUMENT_BYTES_MAX).await
     }
 

@@ -2,10 +2,9 @@
 
 use crate::Config;
 use bytes::Bytes;
+use nacre_sigv4::{CanonicalRequest, Credential};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use ring::{digest, hmac};
 use std::collections::BTreeMap;
-use time::OffsetDateTime;
 
 #[derive(Clone)]
 pub struct Request {
@@ -21,14 +20,6 @@ pub fn escape(text: &str) -> String {
     const ESCAPED: &AsciiSet =
         &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
     utf8_percent_encode(text, ESCAPED).collect()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-pub(crate) fn sha256(bytes: &[u8]) -> String {
-    hex(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
 impl Request {
@@ -66,9 +57,7 @@ impl Request {
 
     /// Signs all headers. `payload` is the body's SHA-256, or `UNSIGNED-PAYLOAD`.
     pub(crate) fn sign(&self, config: &Config, payload: &str) -> http::request::Builder {
-        let now = OffsetDateTime::now_utc();
-        let day = format!("{:04}{:02}{:02}", now.year(), u8::from(now.month()), now.day());
-        let time = format!("{day}T{:02}{:02}{:02}Z", now.hour(), now.minute(), now.second());
+        let time = nacre_sigv4::now();
         let host = config.endpoint.rsplit('/').next().unwrap_or_default();
         let mut headers = self.headers.clone();
         let own = [("host", host), ("x-amz-date", &*time), ("x-amz-content-sha256", payload)];
@@ -79,27 +68,24 @@ impl Request {
 
         let query = self.query.iter().map(|(name, value)| format!("{name}={value}"));
         let query = query.collect::<Vec<_>>().join("&");
-        let names = headers.keys().cloned().collect::<Vec<_>>().join(";");
-        let mut canonical = format!("{}\n{}\n{query}\n", self.method, self.path).into_bytes();
-        for (name, value) in &headers {
-            let words = value.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
-            let value = words.collect::<Vec<_>>().join(&b' ');
-            canonical.extend([name.as_bytes(), b":", &value, b"\n"].concat());
-        }
-        canonical.extend(format!("\n{names}\n{payload}").bytes());
-
-        let scope = format!("{day}/{}/s3/aws4_request", config.region);
-        let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", sha256(&canonical));
-        let secret = format!("AWS4{}", config.secret_key).into_bytes();
-        let signature = scope.split('/').chain([&*text]).fold(secret, |key, part| {
-            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
-        });
-        let authorization = format!(
-            "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={}",
-            config.access_key,
-            hex(&signature)
-        );
+        let signed: Vec<_> = headers.iter().map(|(name, value)| (&name[..], &value[..])).collect();
+        let canonical = CanonicalRequest {
+            time: &time,
+            method: self.method,
+            path: &self.path,
+            query: &query,
+            headers: &signed,
+            body_hash: payload,
+        };
+        let credential = Credential {
+            access_key: &config.access_key,
+            day: &time[..8],
+            region: &config.region,
+            service: "s3",
+        };
+        let authorization = canonical.authorization(&credential, &config.secret_key);
         headers.insert("authorization".into(), authorization.into());
+
         let uri = format!("{}{}?{query}", config.endpoint, self.path);
         let request = http::Request::builder().method(self.method).uri(uri.trim_end_matches('?'));
         headers.into_iter().fold(request, |request, (name, value)| request.header(name, value))

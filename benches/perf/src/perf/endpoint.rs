@@ -1,14 +1,13 @@
 //! An S3 endpoint, and a client for it that costs little.
 
 use anyhow::{Context as _, bail, ensure};
+use nacre_sigv4::{CanonicalRequest, Credential, UNSIGNED, sha256};
 use nacre_tests::cluster::{Cluster, wait_for};
-use ring::{digest, hmac};
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Child, Stdio};
 use std::time::Duration;
-use time::OffsetDateTime;
 
 /// Where to ask, and as whom: `http://ACCESS_KEY:SECRET_KEY@HOST:PORT`.
 pub struct Endpoint {
@@ -31,45 +30,37 @@ impl Endpoint {
 
     /// The head of a request, signed by the rules of version 4 but for its body.
     fn head(&self, method: &str, path: &str, query: &str, length: usize) -> String {
-        let now = OffsetDateTime::now_utc();
-        let date = format!("{:04}{:02}{:02}", now.year(), u8::from(now.month()), now.day());
-        let time = format!("{date}T{:02}{:02}{:02}Z", now.hour(), now.minute(), now.second());
-        let sha256 = |text: &str| hex(digest::digest(&digest::SHA256, text.as_bytes()).as_ref());
+        let time = nacre_sigv4::now();
         // IAM's parameters are in the query, and it requires the hash of the empty body.
-        let (service, body) = if path == "/" && method == "POST" {
-            ("iam", sha256(""))
-        } else {
-            ("s3", "UNSIGNED-PAYLOAD".into())
+        let is_iam = path == "/" && method == "POST";
+        let request = CanonicalRequest {
+            time: &time,
+            method,
+            path,
+            query,
+            headers: &[
+                ("host", self.address.as_bytes()),
+                ("x-amz-content-sha256", UNSIGNED.as_bytes()),
+                ("x-amz-date", time.as_bytes()),
+            ],
+            body_hash: &if is_iam { sha256(b"") } else { UNSIGNED.into() },
         };
-        let headers = format!(
-            "host:{}\nx-amz-content-sha256:UNSIGNED-PAYLOAD\nx-amz-date:{time}\n",
-            self.address
-        );
-        let names = "host;x-amz-content-sha256;x-amz-date";
-        let request = format!("{method}\n{path}\n{query}\n{headers}\n{names}\n{body}");
-        let scope = format!("{date}/us-east-1/{service}/aws4_request");
-        let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", sha256(&request));
-        let first = format!("AWS4{}", self.secret).into_bytes();
-        let steps = [&*date, "us-east-1", service, "aws4_request", &*text];
-        let signature = steps.into_iter().fold(first, |key, step| {
-            let key = hmac::Key::new(hmac::HMAC_SHA256, &key);
-            hmac::sign(&key, step.as_bytes()).as_ref().to_vec()
-        });
-        let (query, mark) = (query, if query.is_empty() { "" } else { "?" });
+        let credential = Credential {
+            access_key: &self.access,
+            day: &time[..8],
+            region: "us-east-1",
+            service: if is_iam { "iam" } else { "s3" },
+        };
+
+        let mark = if query.is_empty() { "" } else { "?" };
         format!(
             "{method} {path}{mark}{query} HTTP/1.1\r\nhost: {}\r\nx-amz-date: {time}\r\n\
-             x-amz-content-sha256: UNSIGNED-PAYLOAD\r\ncontent-length: {length}\r\n\
-             authorization: AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, \
-             Signature={}\r\n\r\n",
+             x-amz-content-sha256: {UNSIGNED}\r\ncontent-length: {length}\r\n\
+             authorization: {}\r\n\r\n",
             self.address,
-            self.access,
-            hex(&signature)
+            request.authorization(&credential, &self.secret)
         )
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 pub struct Connection<'a> {

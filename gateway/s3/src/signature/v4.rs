@@ -7,24 +7,18 @@ use crate::target::Target;
 use http::HeaderName;
 use http::request::Parts;
 use nacre_bucket::hex;
-use ring::{digest, hmac};
+use nacre_sigv4::CanonicalRequest;
+use ring::hmac;
 use s3s::{S3Error, S3Result, s3_error};
-use time::macros::format_description;
 use time::{OffsetDateTime, PrimitiveDateTime};
 
-pub const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-pub const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
+pub use nacre_sigv4::{ALGORITHM, Credential, DATE, UNSIGNED, sha256};
+
 /// Longest life of a presigned URL: a week.
 const EXPIRES_S_MAX: i64 = 7 * 24 * 3600;
 /// They describe how the body is sent, and are checked against it.
 const MAY_BE_UNSIGNED: [&str; 3] =
     ["x-amz-content-sha256", "x-amz-decoded-content-length", "x-amz-trailer"];
-pub const DATE: &[time::format_description::BorrowedFormatItem<'_>] =
-    format_description!("[year][month][day]T[hour][minute][second]Z");
-
-pub fn sha256(bytes: &[u8]) -> String {
-    hex(digest::digest(&digest::SHA256, bytes).as_ref())
-}
 
 /// Compares in constant time.
 pub fn is_signature(key: &hmac::Key, text: &str, signature: &str) -> bool {
@@ -35,33 +29,6 @@ pub fn is_signature(key: &hmac::Key, text: &str, signature: &str) -> bool {
     bytes.is_some_and(|bytes| hmac::verify(key, text.as_bytes(), &bytes).is_ok())
 }
 
-/// `KEY/DATE/REGION/SERVICE/aws4_request`.
-pub struct Credential<'a> {
-    pub access_key: &'a str,
-    scope: &'a str,
-    steps: [&'a str; 4],
-}
-
-impl Credential<'_> {
-    pub fn parse<'a>(text: &'a str, service: &str) -> Option<Credential<'a>> {
-        let (access_key, scope) = text.split_once('/')?;
-        let (date, rest) = scope.split_once('/')?;
-        let (region, named) = rest.strip_suffix("/aws4_request")?.rsplit_once('/')?;
-        (named == service).then_some(Credential {
-            access_key,
-            scope,
-            steps: [date, region, named, "aws4_request"],
-        })
-    }
-
-    pub fn signing_key(&self, secret: &str) -> hmac::Key {
-        let first = hmac::Key::new(hmac::HMAC_SHA256, format!("AWS4{secret}").as_bytes());
-        self.steps.iter().fold(first, |key, step| {
-            hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, step.as_bytes()).as_ref())
-        })
-    }
-}
-
 /// The query of a presigned GET. `keys` are the access key and its secret.
 pub fn presign(
     [host, path]: [&str; 2],
@@ -69,7 +36,7 @@ pub fn presign(
     seconds: u64,
     mut query: Vec<(&str, String)>,
 ) -> Option<String> {
-    let date = OffsetDateTime::now_utc().format(DATE).ok()?;
+    let date = nacre_sigv4::now();
     let named = format!("{}/{date:.8}/us-east-1/s3/aws4_request", keys[0]);
     query.extend([
         ("X-Amz-Algorithm", ALGORITHM.into()),
@@ -81,11 +48,18 @@ pub fn presign(
     query.sort();
     let pairs =
         query.iter().map(|(name, value)| format!("{name}={}", escape(value).replace('/', "%2F")));
-    let (query, credential) = (Vec::from_iter(pairs).join("&"), Credential::parse(&named, "s3")?);
-    let request = format!("GET\n{}\n{query}\nhost:{host}\n\nhost\n{UNSIGNED}", escape(path));
-    let text = format!("{ALGORITHM}\n{date}\n{}\n{}", credential.scope, sha256(request.as_bytes()));
-    let signature = hmac::sign(&credential.signing_key(keys[1]), text.as_bytes());
-    Some(format!("{query}&X-Amz-Signature={}", hex(signature.as_ref())))
+    let query = Vec::from_iter(pairs).join("&");
+
+    let request = CanonicalRequest {
+        time: &date,
+        method: "GET",
+        path: &escape(path),
+        query: &query,
+        headers: &[("host", host.as_bytes())],
+        body_hash: UNSIGNED,
+    };
+    let signature = request.sign(&Credential::parse(&named, "s3")?, keys[1]);
+    Some(format!("{query}&X-Amz-Signature={signature}"))
 }
 
 /// What a request says about its signature.
@@ -180,7 +154,7 @@ impl Claim {
         };
         let (date, time_s) = request_time(parts, target, is_link).ok_or_else(no_date)?;
         check_time(time_s, target, is_link)?;
-        if date.get(..8) != Some(parsed.steps[0]) {
+        if date.get(..8) != Some(parsed.day) {
             return Err(malformed(is_link, "the credential's date differs from the request's"));
         }
         let is_signed = |name: &str| signed_headers.split(';').any(|signed| signed == name);
@@ -221,41 +195,33 @@ impl Claim {
 
     pub fn verify(self, parts: &Parts, target: &Target, secret: &str) -> S3Result<ChunkSigner> {
         let credential = Credential::parse(&self.credential, self.service).ok_or_else(mismatch)?;
-        let (key, context) =
-            (credential.signing_key(secret), format!("{}\n{}", self.date, credential.scope));
-        let rest = self.after_path(parts, target)?;
+        let key = credential.signing_key(secret);
+        let query = canonical_query(target);
+        let headers = self.signed_values(parts)?;
+        let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, &value[..])).collect();
+
         let is_signed_with = |path: &str| {
-            let request = [format!("{}\n{path}\n", parts.method).as_bytes(), &rest].concat();
-            is_signature(
-                &key,
-                &format!("{ALGORITHM}\n{context}\n{}", sha256(&request)),
-                &self.signature,
-            )
+            let request = CanonicalRequest {
+                time: &self.date,
+                method: parts.method.as_str(),
+                path,
+                query: &query,
+                headers: &headers,
+                body_hash: &self.body_hash,
+            };
+            is_signature(&key, &request.string_to_sign(&credential), &self.signature)
         };
         // Some clients sign the path as they send it, with fewer characters escaped.
         if !is_signed_with(&escape(&target.path)) && !is_signed_with(parts.uri.path()) {
             return Err(mismatch());
         }
+
+        let context = format!("{}\n{}", self.date, credential.scope());
         Ok(ChunkSigner { key, context, previous: self.signature })
     }
 
-    /// The canonical request from its query on.
-    fn after_path(&self, parts: &Parts, target: &Target) -> S3Result<Vec<u8>> {
-        let escaped = |text: &str| escape(text).replace('/', "%2F");
-        let query = target.query.iter().filter(|(name, _)| name != "X-Amz-Signature");
-        let mut query: Vec<_> =
-            query.map(|(name, value)| (escaped(name), escaped(value))).collect();
-        // MinIO's clients leave the values of a repeated name in their order.
-        query.sort_by(|a, b| {
-            a.0.cmp(&b.0).then(if a.0 == "events" {
-                std::cmp::Ordering::Equal
-            } else {
-                a.1.cmp(&b.1)
-            })
-        });
-        let query: Vec<String> =
-            query.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let mut text = format!("{}\n", query.join("&")).into_bytes();
+    /// The signed headers and their values, sorted by name.
+    fn signed_values(&self, parts: &Parts) -> S3Result<Vec<(&str, Vec<u8>)>> {
         let mut names: Vec<&str> = self.signed_headers.split(';').collect();
         names.sort_by_cached_key(|name| name.to_ascii_lowercase());
         if names.windows(2).any(|pair| pair[0].eq_ignore_ascii_case(pair[1])) {
@@ -264,18 +230,28 @@ impl Claim {
                 "SignedHeaders must list each header once"
             ));
         }
-        for name in &names {
+        let mut headers = Vec::new();
+        for name in names {
             let sent = joined(&parts.headers, name).or_else(|| dropped_by_proxy(parts, name));
             let sent = sent.ok_or_else(|| {
                 s3_error!(SignatureDoesNotMatch, "the signed header '{name}' is missing")
             })?;
-            let words: Vec<&[u8]> =
-                sent.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()).collect();
-            text.extend([name.as_bytes(), b":", &words.join(&b' '), b"\n"].concat());
+            headers.push((name, sent));
         }
-        text.extend(format!("\n{}\n{}", names.join(";"), self.body_hash).bytes());
-        Ok(text)
+        Ok(headers)
     }
+}
+
+fn canonical_query(target: &Target) -> String {
+    let escaped = |text: &str| escape(text).replace('/', "%2F");
+    let query = target.query.iter().filter(|(name, _)| name != "X-Amz-Signature");
+    let mut query: Vec<_> = query.map(|(name, value)| (escaped(name), escaped(value))).collect();
+    // MinIO's clients leave the values of a repeated name in their order.
+    query.sort_by(|a, b| {
+        a.0.cmp(&b.0).then(if a.0 == "events" { std::cmp::Ordering::Equal } else { a.1.cmp(&b.1) })
+    });
+    let query: Vec<String> = query.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    query.join("&")
 }
 
 /// The only value that a client can have signed for a header that proxies consume.

@@ -1,6 +1,9 @@
 //! A client that signs what it sends, and may lie about it.
+//!
+//! It does not use `nacre_sigv4`, because it is the oracle for the gateway's use of that crate.
 
 use crate::KeyPair;
+use nacre_bucket::hex;
 use ring::{digest, hmac};
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -106,10 +109,6 @@ impl Answer {
         let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>"));
         code.map_or_else(|| format!("no code: {} {text}", self.status), |(code, _)| code.into())
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    nacre_bucket::hex(bytes)
 }
 
 pub fn sha256(bytes: &[u8]) -> String {
