@@ -1,23 +1,27 @@
 //! Small HTTP requests to servers that an administrator has chosen. It follows no redirects.
+//! A client that streams its bodies builds on [`Pool`] instead.
 //!
 //! This crate is internal: its items can change in any release.
+
+mod pool;
+
+pub use pool::{Pool, PoolLimits, pool, trusted_roots};
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use http::{Request, Response, Uri};
 use http_body_util::{BodyExt as _, Full, Limited};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::{self, connect::HttpConnector};
-use hyper_util::rt::TokioExecutor;
-use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Most servers keep an idle connection for longer, so a request rarely meets a closing one.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
+const POOL_LIMITS: PoolLimits = PoolLimits {
+    connect_timeout: None,
+    // Most servers keep an idle connection for longer, so a request rarely meets a closing one.
+    idle_timeout: Duration::from_secs(1),
+    headers_max: None,
+};
 const REPLY_BYTES_MAX: usize = 1 << 20;
 
 /// The future is boxed, so that its code is compiled once and not in each caller.
@@ -33,33 +37,14 @@ pub fn is_confidential(url: &str) -> bool {
 
 /// Clones share their connections.
 #[derive(Clone)]
-pub struct Client(legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>);
+pub struct Client(Pool<Full<Bytes>>);
 
 impl Client {
     /// A client for the server at `url`. It trusts `ca_pem`, or else the system's certificates.
     pub fn new(url: &str, ca_pem: Option<&str>) -> Result<Client> {
-        let mut roots = rustls::RootCertStore::empty();
-        roots.add_parsable_certificates(match ca_pem {
-            Some(pem) => CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().collect(),
-            None if url.starts_with("https:") => rustls_native_certs::load_native_certs().certs,
-            None => Vec::new(),
-        });
+        let roots = trusted_roots(url, ca_pem);
         ensure!(ca_pem.is_none() || !roots.is_empty(), "the CA file has no certificate in PEM");
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let tls = rustls::ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
-        let mut builder = legacy::Client::builder(TokioExecutor::new());
-        Ok(Client(
-            builder
-                .pool_idle_timeout(IDLE_TIMEOUT)
-                .build(connector.enable_http1().wrap_connector(tcp)),
-        ))
+        Ok(Client(pool(roots, &POOL_LIMITS)?))
     }
 
     /// Returns the reply, whatever its status.

@@ -7,21 +7,21 @@ use futures_util::{Stream, StreamExt as _, stream};
 use http::{HeaderMap, Response, StatusCode};
 use http_body_util::{BodyExt as _, Empty, StreamBody, combinators::BoxBody};
 use hyper::body::{Frame, Incoming};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::{self, connect::HttpConnector};
-use hyper_util::rt::TokioExecutor;
+use nacre_http_client::{Pool, PoolLimits, pool, trusted_roots};
 use nacre_sigv4::{UNSIGNED, sha256};
-use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const POOL_LIMITS: PoolLimits = PoolLimits {
+    connect_timeout: Some(Duration::from_secs(10)),
+    // Most servers keep an idle connection for longer, so a request rarely meets a closing one.
+    idle_timeout: Duration::from_secs(4),
+    headers_max: Some(512),
+};
 /// A transfer may take any time, but fails if nothing moves for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
-/// Most servers keep an idle connection for longer, so a request rarely meets a closing one.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The pause doubles, so the retries span 6 s.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const RETRIES_MAX: u32 = 6;
@@ -33,7 +33,7 @@ const FRAME_BYTES: usize = 256 << 10;
 #[derive(Clone)]
 pub struct Client {
     config: Arc<Config>,
-    http: legacy::Client<HttpsConnector<HttpConnector>, BoxBody<Bytes, Infallible>>,
+    http: Pool<BoxBody<Bytes, Infallible>>,
 }
 
 /// A successful reply.
@@ -64,26 +64,6 @@ impl Reply {
     }
 }
 
-fn tls(config: &Config) -> Result<rustls::ClientConfig> {
-    let mut roots = rustls::RootCertStore::empty();
-    if config.endpoint.starts_with("https:") {
-        roots.add_parsable_certificates(match &config.ca_pem {
-            Some(pem) => CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().collect(),
-            None => rustls_native_certs::load_native_certs().certs,
-        });
-        if roots.is_empty() {
-            return Err(Error::Invalid(
-                "no CA certificate found: give --ca-file a PEM file".into(),
-            ));
-        }
-    }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = rustls::ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(|error| Error::Invalid(error.to_string()))?;
-    Ok(builder.with_root_certificates(roots).with_no_client_auth())
-}
-
 /// Pauses before another attempt, or returns the error if there is to be none.
 pub async fn back_off(error: Error, retries: &mut u32) -> Result<()> {
     if !error.is_transient() || *retries == RETRIES_MAX {
@@ -107,15 +87,13 @@ impl Client {
     /// Connects to nothing yet.
     pub fn new(config: &Config) -> Result<Client> {
         let config = Config { endpoint: parse_endpoint(&config.endpoint)?, ..config.clone() };
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        let connector = HttpsConnectorBuilder::new().with_tls_config(tls(&config)?);
-        let http = legacy::Client::builder(TokioExecutor::new())
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .http1_max_headers(512)
-            .build(connector.https_or_http().enable_http1().wrap_connector(tcp));
+        let roots = trusted_roots(&config.endpoint, config.ca_pem.as_deref());
+        if config.endpoint.starts_with("https:") && roots.is_empty() {
+            return Err(Error::Invalid(
+                "no CA certificate found: give --ca-file a PEM file".into(),
+            ));
+        }
+        let http = pool(roots, &POOL_LIMITS).map_err(|error| Error::Invalid(error.to_string()))?;
         Ok(Client { config: Arc::new(config), http })
     }
 
