@@ -5,6 +5,7 @@ its libraries through `env`. Nacre's are in $NACRE_CEPH_LIBS, or in `ceph/` besi
 """
 
 import base64
+import contextlib
 import os
 import shutil
 import socket
@@ -37,7 +38,8 @@ class Cluster:
         self.dir = Path(tempfile.mkdtemp(prefix="nacre-ceph-"))
         self.conf, self.keyring = self.dir / "ceph.conf", self.dir / "keyring"
         self.env = {**os.environ, "CEPH_CONF": str(self.conf)}
-        self.processes: list[subprocess.Popen[bytes]] = []
+        self.stack = contextlib.ExitStack()
+        self.stack.callback(shutil.rmtree, self.dir, ignore_errors=True)
 
     def attempt(self, *words: str | Path, **options: Any) -> harness.Result:
         return harness.attempt(*words, **{"timeout_s": 300, "env": self.env, **options})
@@ -48,16 +50,12 @@ class Cluster:
     def spawn(self, name: str, *words: str | Path, **options: Any) -> subprocess.Popen[bytes]:
         """Start a server that logs to NAME.log, and is killed with the cluster."""
         log = self.dir / f"{name}.log"
-        self.processes.append(harness.spawn(log, *words, **{"env": self.env, **options}))
-        return self.processes[-1]
+        process = harness.spawn(log, *words, **{"env": self.env, **options})
+        self.stack.callback(harness.kill, process)
+        return process
 
     def start(self) -> None:
         raise NotImplementedError
-
-    def stop(self) -> None:
-        for process in reversed(self.processes):
-            process.kill()
-            process.wait()
 
     def __enter__(self) -> Self:
         try:
@@ -68,8 +66,7 @@ class Cluster:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.stop()
-        shutil.rmtree(self.dir, ignore_errors=True)
+        self.stack.close()
 
 
 class Nacre(Cluster):
@@ -82,18 +79,14 @@ class Nacre(Cluster):
         assert (self.libraries / "librbd.so.1").exists(), f"{self.libraries} has no libraries"
         self.env.update(LD_LIBRARY_PATH=str(self.libraries),
                         PATH=f"{self.libraries}:{self.env['PATH']}")
-        self.nacre.dev("up", "--mons", "1", "--osds", "3", "--size", "1G", *["--fs"] * self.files)
+        self.stack.enter_context(self.nacre.running(
+            "--mons", "1", "--osds", "3", "--size", "1G", *["--fs"] * self.files))
         self.nacre.admin("pool", "create", "rbd")
         credential = self.nacre.admin_credential.read_bytes()
         self.monitor = tomllib.loads(credential.decode())["mon"][0]["address"]
         self.key = base64.b64encode(credential).decode()
         self.keyring.write_text(f"[client.admin]\n\tkey = {self.key}\n")
         self.conf.write_text(f"[global]\nmon_host = {self.monitor}\nkeyring = {self.keyring}\n")
-
-    def stop(self) -> None:
-        super().stop()
-        if (self.dir / "cluster").exists():
-            self.nacre.dev("down")
 
 
 class Ceph(Cluster):

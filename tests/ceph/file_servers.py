@@ -2,10 +2,8 @@
 
 import contextlib
 import fcntl
-import os
 import re
 import socket
-import sys
 from pathlib import Path
 
 import clusters
@@ -50,13 +48,7 @@ def fuse_mount(cluster, *options, at="mount"):
 @contextlib.contextmanager
 def site(commands, *private_directories):
     """Restart the script in namespaces of its own. Yield a cluster, and a mount of `files/web`."""
-    if os.environ.get("NACRE_TEST_ISOLATED") != "1":
-        os.environ["NACRE_TEST_ISOLATED"] = "1"
-        os.execvp("unshare", ["unshare", "--net", "--mount", "--uts", "--pid", "--kill-child",
-                              "--mount-proc", "sh", "-c", '"$@"; exit', "-", *sys.orig_argv])
-    harness.run("ip", "link", "set", "lo", "up", timeout_s=10)
-    for directory in ("/etc/ceph", "/run", *private_directories):
-        harness.run("mount", "-t", "tmpfs", "-o", "mode=755", "none", directory, timeout_s=10)
+    harness.isolate("/etc/ceph", "/run", *private_directories)
     with clusters.Nacre(files=True) as cluster:
         del cluster.env["CEPH_CONF"]
         cluster.nacre.admin("fs", "subvolume", "create", "files", "web", "--size", "200M")

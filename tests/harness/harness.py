@@ -1,22 +1,30 @@
-"""What the Python suites share: running programs, waiting for conditions, and a dev cluster.
+"""What the Python suites share: running programs, namespaces, waiting, and a dev cluster.
 
 It needs only the standard library. Each suite adds this directory to its module path, and chooses
 its own time limits.
 """
 
+import contextlib
 import json
 import os
 import shlex
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, MutableMapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
 T = TypeVar("T")
+
+# The first process of a PID namespace must reap orphans, which a waiting shell does.
+REAPER = ["sh", "-c", '"$@"; exit $?', "init"]
+# Runs the command that follows without a network. Its mounts and processes end with it.
+IN_NAMESPACES = ["unshare", "--net", "--mount", "--uts", "--pid", "--mount-proc", "--kill-child",
+                 *REAPER]
 
 
 class Failure(AssertionError):
@@ -27,6 +35,13 @@ def find_binary() -> str | None:
     """Return the absolute path of the binary under test: $NACRE_BIN, or `nacre` in $PATH."""
     found = shutil.which(os.environ.get("NACRE_BIN") or "nacre")
     return found and os.path.abspath(found)
+
+
+def put_on_path(program: str | Path, directory: str | Path,
+                env: MutableMapping[str, str] = os.environ) -> None:
+    """Make `program` the `nacre` of the PATH in `env`, by a link in `directory`."""
+    Path(directory, "nacre").symlink_to(Path(program).resolve())
+    env["PATH"] = f"{directory}:{env['PATH']}"
 
 
 @dataclass(frozen=True)
@@ -82,6 +97,23 @@ def spawn(log: Path, *words: str | Path, **options: Any) -> subprocess.Popen[byt
             words, stdin=subprocess.DEVNULL, stdout=file, stderr=file, **options)
 
 
+def kill(process: subprocess.Popen[bytes]) -> None:
+    """Kill a process, and wait until it has ended."""
+    process.kill()
+    process.wait()
+
+
+def isolate(*private_directories: str) -> None:
+    """Restart this script `IN_NAMESPACES`, with loopback and with these directories empty."""
+    if os.environ.get("NACRE_TEST_ISOLATED") != "1":
+        os.environ["NACRE_TEST_ISOLATED"] = "1"
+        os.execvp("unshare", [*IN_NAMESPACES, sys.executable, *sys.orig_argv[1:]])
+
+    run("ip", "link", "set", "lo", "up", timeout_s=10)
+    for directory in private_directories:
+        run("mount", "-t", "tmpfs", "-o", "mode=755", "none", directory, timeout_s=10)
+
+
 def wait_for(what: str, probe: Callable[[], T], *, timeout_s: float, poll_s: float,
              retry_on: tuple[type[Exception], ...] = ()) -> T:
     """Return the first true result of `probe`. An exception in `retry_on` means "not yet"."""
@@ -108,6 +140,16 @@ class DevCluster:
     def dev(self, *words: str) -> str:
         """Run `nacre dev`: `up`, `down`, `kill osd.0` and so on."""
         return run(self.program, "dev", *words, "--dir", self.dir, **self._options)
+
+    @contextlib.contextmanager
+    def running(self, *up_options: str) -> Iterator[None]:
+        """Start the cluster for a `with` block. It is also stopped if only a part has started."""
+        try:
+            self.dev("up", *up_options)
+            yield
+        finally:
+            if self.dir.exists():
+                self.dev("down")
 
     def admin(self, *words: str | Path) -> str:
         """Run a `nacre` command with the administrator's credential, unless it names another."""

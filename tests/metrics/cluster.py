@@ -36,8 +36,7 @@ class Cluster(harness.DevCluster):
         self.is_long = is_long
         self.stack, self.processes, self.key, self.s3_url = stack, {}, None, None
         self.has_devices = os.geteuid() == 0 and os.access("/dev/fuse", os.W_OK)
-        stack.callback(self.dev, "down")
-        self.dev("up", "--mons", "3", "--osds", "3", "--size", "1G", "--fs")
+        stack.enter_context(self.running("--mons", "3", "--osds", "3", "--size", "1G", "--fs"))
         os.environ["NACRE_CLUSTER"] = str(self.admin_credential)
         nacre("pool create rbd --pg-num 16 --application rbd")
         for image in ("disk", HOSTILE_IMAGE):
@@ -48,8 +47,7 @@ class Cluster(harness.DevCluster):
         # `logged` must not find the address of an earlier process with this name.
         log.unlink(missing_ok=True)
         process = harness.spawn(log, *command)
-        self.stack.callback(process.wait)
-        self.stack.callback(process.kill)
+        self.stack.callback(harness.kill, process)
         self.processes[name] = process
 
     def logged(self, name, pattern):

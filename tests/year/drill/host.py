@@ -7,13 +7,13 @@ import signal
 import subprocess
 from pathlib import Path
 
-from harness import Failure, Result, spawn
+from harness import REAPER, Failure, Result, spawn
 
 from .devices import Devices
 from .disks import DataDisk, Volume
 from .process import attempt, run, wait_for
 from .report import say
-from .sandbox import REAPER, ROOT
+from .sandbox import ROOT
 
 SYSTEM_DISK_BYTES = 768 << 20
 # The clients' machine, which is also the switch and the default route.

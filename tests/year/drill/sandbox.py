@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from harness import IN_NAMESPACES
+
 from .process import run
 
 # The run's directory, as seen from inside. The path is short enough for sockets.
@@ -13,8 +15,6 @@ ROOT = Path("/run/year")
 MANUAL = Path(__file__).resolve().parents[3] / "docs"
 FOREIGN_MOUNTS = Path(__file__).resolve().with_name("foreign_mounts.py")
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
-# The first process of a PID namespace must reap orphans, which a waiting shell does.
-REAPER = ["sh", "-c", '"$@"; exit $?', "init"]
 
 
 def launch(directory: Path, binary: Path, arguments: list[str]) -> int:
@@ -29,9 +29,8 @@ def launch(directory: Path, binary: Path, arguments: list[str]) -> int:
         "PYTHONDONTWRITEBYTECODE": "1",
     }
     command = [
-        "setpriv", "--pdeathsig", "KILL",
-        "unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child",
-        *REAPER, sys.executable, "-IS", str(FOREIGN_MOUNTS), str(directory),
+        "setpriv", "--pdeathsig", "KILL", *IN_NAMESPACES,
+        sys.executable, "-IS", str(FOREIGN_MOUNTS), str(directory),
         sys.executable, os.path.abspath(sys.argv[0]),
         *arguments, "--inside", str(directory),
     ]
