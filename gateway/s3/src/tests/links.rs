@@ -32,6 +32,22 @@ fn the_query_of_a_link_counts_as_headers() {
 }
 
 #[test]
+fn a_link_that_the_gateway_signs_opens_only_its_object() {
+    served(Config::default(), async |alice, _| {
+        alice.ok(put("/bucket/a%20b", "picture")).await;
+        let host = alice.address.to_string();
+        let keys = [&*alice.pair.access_key, &*alice.pair.secret_key];
+        let extra = vec![("response-content-type", "image/png".into())];
+        let query = crate::signature::v4::presign([&host, "/bucket/a b"], keys, 60, extra).unwrap();
+
+        let got = alice.ask_unsigned(get(&format!("/bucket/a%20b?{query}"))).await;
+        assert_eq!(got.text(), "picture");
+        let other = alice.ask_unsigned(get(&format!("/bucket/other?{query}"))).await;
+        assert_eq!(other.code(), "SignatureDoesNotMatch");
+    });
+}
+
+#[test]
 fn a_link_locks_what_it_says_to_lock() {
     served(Config::default(), async |alice, _| {
         alice.ok(with_object_lock("/locked")).await;
