@@ -3,10 +3,11 @@
 use crate::catalog::Backup;
 use crate::repository::Repository;
 use anyhow::Result;
+use nacre_admin::retention::Keep;
 use nacre_restic::Id;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use time::{Date, Duration, OffsetDateTime};
+use time::{Duration, OffsetDateTime};
 
 #[derive(Clone, Default, clap::Args, Serialize, Deserialize)]
 pub struct Retention {
@@ -28,18 +29,14 @@ pub struct Retention {
 impl Retention {
     /// The times to keep, of those that are given newest first.
     fn kept(&self, times_ns: Vec<i64>) -> BTreeSet<i64> {
-        let mut kept =
-            BTreeSet::from_iter(times_ns.iter().copied().take(self.keep.max(1) as usize));
-        let mut keep_last_of = |count: u32, period: fn(Date) -> i32| {
-            let date = |ns| (OffsetDateTime::UNIX_EPOCH + Duration::nanoseconds(ns)).date();
-            let mut seen = BTreeSet::new();
-            let last = times_ns.iter().filter(|ns| seen.insert(period(date(**ns))));
-            kept.extend(last.take(count as usize));
+        let keep = Keep {
+            newest: self.keep.into(),
+            daily: self.keep_daily.into(),
+            weekly: self.keep_weekly.into(),
+            monthly: self.keep_monthly.into(),
         };
-        keep_last_of(self.keep_daily, Date::to_julian_day);
-        keep_last_of(self.keep_weekly, |date| date.to_julian_day() / 7);
-        keep_last_of(self.keep_monthly, |date| date.year() * 12 + date.month() as i32);
-        kept
+        let date = |ns| (OffsetDateTime::UNIX_EPOCH + Duration::nanoseconds(ns)).date();
+        keep.select(&Vec::from_iter(times_ns.into_iter().map(|ns| (ns, date(ns)))))
     }
 
     /// Takes backups newest first. An incomplete one never displaces a complete one.
