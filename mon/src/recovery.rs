@@ -10,6 +10,7 @@
 use crate::error::OpenError;
 use crate::service::Service;
 use crate::service::keys::split_pem;
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use nacre_admin::mon::{CopyTag, RecoveryCopy};
 use nacre_maps::MonMap;
 use nacre_types::Level;
@@ -37,18 +38,7 @@ pub(crate) fn derive<const N: usize>(secret: &[u8], parts: &[&[u8]]) -> [u8; N] 
 
 /// A secret of 64 hexadecimal digits.
 pub(crate) fn derive_hex(secret: &str, purpose: &str) -> String {
-    hex(&derive::<32>(secret.as_bytes(), &[purpose.as_bytes()]))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn unhex(digits: &str) -> Option<Vec<u8>> {
-    (0..digits.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok())
-        .collect()
+    HEXLOWER.encode(&derive::<32>(secret.as_bytes(), &[purpose.as_bytes()]))
 }
 
 impl RecoveryKey {
@@ -60,7 +50,8 @@ impl RecoveryKey {
     /// Finds the key among the words of a text.
     pub fn find(text: &str) -> Option<RecoveryKey> {
         let (_, digits) = text.split_once(KEY_PREFIX)?;
-        unhex(digits.get(..64)?)?.try_into().ok().map(RecoveryKey)
+        let key = HEXLOWER_PERMISSIVE.decode(digits.as_bytes().get(..64)?).ok()?;
+        key.try_into().ok().map(RecoveryKey)
     }
 
     /// Finds all keys of a text.
@@ -76,12 +67,13 @@ impl RecoveryKey {
     }
 
     pub(crate) fn wrap_disk_key(&self, disk: &str, passphrase: &str) -> String {
-        hex(&self.of_disk(disk).seal(passphrase.as_bytes()))
+        HEXLOWER.encode(&self.of_disk(disk).seal(passphrase.as_bytes()))
     }
 
     /// Decrypts a passphrase from the LUKS header with the UUID `disk`.
     pub fn unwrap_disk_key(&self, disk: &str, wrapped: &str) -> Option<String> {
-        String::from_utf8(self.of_disk(disk).unseal(&unhex(wrapped)?)?).ok()
+        let sealed = HEXLOWER_PERMISSIVE.decode(wrapped.as_bytes()).ok()?;
+        String::from_utf8(self.of_disk(disk).unseal(&sealed)?).ok()
     }
 
     fn cipher(&self) -> LessSafeKey {
@@ -112,7 +104,7 @@ impl RecoveryKey {
 
 impl fmt::Display for RecoveryKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{KEY_PREFIX}{}", hex(&self.0))
+        write!(f, "{KEY_PREFIX}{}", HEXLOWER.encode(&self.0))
     }
 }
 

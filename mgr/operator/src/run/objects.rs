@@ -9,11 +9,11 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use nacre_bucket::hex;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
 use super::api::{Kubernetes, Type, annotation, is_not_found, name};
-use super::secrets::hex;
 use super::watch::Watches;
 use crate::render::{MANAGED_BY_LABEL, MANAGER};
 use crate::resources::{Api, Kind};

@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, Result, anyhow};
 use k8s_openapi::ByteString;
+use nacre_bucket::hex;
 use nacre_net::tls::Credentials;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use serde::Deserialize as _;
@@ -28,10 +29,6 @@ pub fn credentials(secret: &Value) -> Result<Credentials> {
     Credentials::from_toml(&read(secret, KEYRING_KEY)?).map_err(|_| {
         anyhow!("{KEYRING_KEY} in the Secret {} is not a credential file", name(secret))
     })
-}
-
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 pub fn random_hex(byte_count: usize) -> Result<String> {

@@ -5,7 +5,7 @@
 //! had a Secret adopts the existing key, which applications may still use after a restore.
 
 use anyhow::{Context as _, Result, ensure};
-use nacre_bucket::{Error, Store};
+use nacre_bucket::{Error, Store, hex};
 use nacre_client::ErrorCode;
 use ring::digest::{SHA256, digest};
 use serde_json::json;
@@ -13,7 +13,7 @@ use serde_json::json;
 use super::api::{Type, annotation, label, text};
 use super::custom::{Custom, has_finalizer};
 use super::round::Round;
-use super::secrets::{encode, hex};
+use super::secrets::encode;
 use super::workloads::spec_of;
 use crate::planner::store_pool;
 use crate::render::DAEMON_LABEL;
