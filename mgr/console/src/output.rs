@@ -64,15 +64,6 @@ pub fn can_ask() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
-/// Whether a person typed this command at a terminal, as opposed to a script that runs at one. A
-/// question that earlier releases did not ask must not stop such a script.
-///
-/// An interactive shell makes each command the leader of a process group. A script's commands stay
-/// in the script's group.
-pub fn is_typed() -> bool {
-    can_ask() && rustix::process::getpgrp() == rustix::process::getpid()
-}
-
 /// Goes on if the person at the terminal agrees. Without a terminal only `yes`, from the command
 /// line, does.
 pub fn confirm(question: &str, yes: bool) -> anyhow::Result<()> {

@@ -189,9 +189,8 @@ impl SnapCommand {
                         .await
                 })
             }
-            SnapCommand::Rollback { snapshot, yes } => {
+            SnapCommand::Rollback { snapshot } => context.with_cluster(async |cluster: Cluster| {
                 let name = snapshot.snapshot()?;
-                confirm_rollback(&snapshot, yes)?;
                 let work = async |image: &Image| {
                     image.check_no_readers(READERS_WAIT).await?;
                     image.rollback(name).await?;
@@ -201,10 +200,8 @@ impl SnapCommand {
                     // for it.
                     flatten(image, "rollback").await
                 };
-                context.with_cluster(async |cluster: Cluster| {
-                    image_of(&snapshot).with(&cluster, to_write("image snap rollback"), work).await
-                })
-            }
+                image_of(&snapshot).with(&cluster, to_write("image snap rollback"), work).await
+            }),
             SnapCommand::Ls { image } => {
                 let info = context.with_cluster(async |cluster: Cluster| {
                     Ok(image.pool(&cluster).await?.image_info(&image.image).await?)
@@ -361,13 +358,6 @@ fn origin(parent: &Value) -> String {
         (Some(image), None) => format!("a removed snapshot of {pool}/{image}"),
         (None, _) => format!("a removed image (id {id})"),
     }
-}
-
-/// Asks before an image or a group returns to a snapshot.
-pub(super) fn confirm_rollback(snapshot: &ImageSpec, yes: bool) -> anyhow::Result<()> {
-    let ImageSpec { pool, image, .. } = snapshot;
-    let question = format!("Discard the changes to {pool}/{image} that no snapshot has?");
-    confirm(&question, yes || !output::is_typed())
 }
 
 fn remove(context: &Context, spec: &ImageSpec, yes: bool) -> anyhow::Result<()> {

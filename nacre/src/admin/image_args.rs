@@ -288,8 +288,5 @@ pub enum SnapCommand {
     Rollback {
         /// Snapshot, as POOL/IMAGE@SNAP.
         snapshot: ImageSpec,
-        /// Do not ask before discarding the present data. In a script, the command never asks.
-        #[arg(long)]
-        yes: bool,
     },
 }

@@ -60,13 +60,7 @@ pub enum SnapCommand {
     /// Delete a snapshot.
     Rm(Snapshot),
     /// Restore all images. Refused while one is open. If it is interrupted, repeat it.
-    Rollback {
-        #[command(flatten)]
-        to: Snapshot,
-        /// Do not ask before discarding the present data. In a script, the command never asks.
-        #[arg(long)]
-        yes: bool,
-    },
+    Rollback(Snapshot),
 }
 
 impl Named {
@@ -77,9 +71,6 @@ impl Named {
 
 impl GroupCommand {
     pub fn run(self, context: &Context) -> anyhow::Result<()> {
-        if let GroupCommand::Snap(SnapCommand::Rollback { to, yes }) = &self {
-            super::image::confirm_rollback(&to.snapshot, *yes)?;
-        }
         let options = &to_write("image group");
         context.with_cluster(async |cluster: Cluster| {
             match &self {
@@ -105,13 +96,13 @@ impl GroupCommand {
                 GroupCommand::Snap(command) => {
                     let (SnapCommand::Create(it)
                     | SnapCommand::Rm(it)
-                    | SnapCommand::Rollback { to: it, .. }) = command;
+                    | SnapCommand::Rollback(it)) = command;
                     let (spec, name) = (&it.snapshot, it.snapshot.snapshot()?);
                     let group = cluster.image_pool(&spec.pool).await?.image_group(&spec.image);
                     match command {
                         SnapCommand::Create(_) => group.create_snapshot(name, options).await?,
                         SnapCommand::Rm(_) => group.remove_snapshot(name, options).await?,
-                        SnapCommand::Rollback { .. } => group.rollback(name, options).await?,
+                        SnapCommand::Rollback(_) => group.rollback(name, options).await?,
                     }
                 }
             }

@@ -49,9 +49,6 @@ fn long_commands_show_progress_only_at_a_terminal() -> Result<()> {
     a_stalled_export_shows_how_far_it_is(cluster)?;
     typed("nacre image snap create rbd/a@s && nacre image clone rbd/a@s rbd/b")?;
     typed("nacre image trash mv rbd/piped")?;
-    // With job control, as in an interactive shell, a rollback asks. The script below is not asked.
-    let asked = typed("set -m; ! nacre image snap rollback rbd/a@s")?;
-    says(&asked, &["Discard the changes to rbd/a", "nothing was changed"])?;
     for (line, label) in [
         ("image flatten rbd/b", "flatten"),
         ("image snap rollback rbd/a@s", "rollback"),
