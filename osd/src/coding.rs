@@ -10,7 +10,7 @@
 //!                ├──► pinned ──────► named by maps ─┤
 //!  `job` ────────┘   (`upload`)      (`switch`)     └──► lost or misplaced: `survey`, then `job`
 //!                       │                 │
-//!                       │ given up        │ the last map drops it (`on_write`)
+//!                       │ given up        │ a map drops it (`on_write`)
 //!                       └──► suspect ◄────┘
 //!                               │
 //!                               └──► deleted, if it is garbage (`garbage`)
@@ -32,9 +32,10 @@
 //! - **E3** An ID enters a map only from another current map of the same hash, or from an upload
 //!   that the primary has pinned in memory. A new interval drops all pins. Asserted in `switch`
 //!   and `check`.
-//! - **E4** Only an active primary deletes a shard, and only one that is not pinned and that no map
-//!   in the PG's history can name again. `garbage` has the proof. Its stages are asserted; the
-//!   simulator has `shards::watch_deletions`.
+//! - **E4** While its pool exists, only an active primary deletes a shard, and only one that is not
+//!   pinned and that no map in the PG's history can name again. `garbage` has the proof, and the
+//!   exception for a discarded history. Its stages are asserted; the simulator has
+//!   `shards::watch_deletions`.
 //! - **E5** An absent shard never reads as zeroes. Asserted in `read`; the simulator compares every
 //!   read with what was written.
 

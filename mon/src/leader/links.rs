@@ -1,5 +1,5 @@
-//! Hosts that run, but cannot reach each other. The leader keeps the best set that is fully
-//! connected, and the other hosts' OSDs down until their links hold.
+//! Hosts that run, but cannot reach each other. The leader keeps the best fully connected set that
+//! it finds, and the other hosts' OSDs down until their links hold.
 //!
 //! Marking an OSD down is always safe, so a wrong choice here costs only availability.
 //!

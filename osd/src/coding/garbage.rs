@@ -14,15 +14,16 @@
 //! 2. **Log** an empty entry, and wait until it has committed on all members. The write that
 //!    dropped the shard has then committed too, so peering cannot roll it back. A primary that has
 //!    been replaced without knowing it cannot commit the entry.
-//! 3. **Confirm.** Every replica compares its log with the primary's, and checks its own maps. A
-//!    primary that was restored from a VM snapshot does not know the shards that it wrote after
-//!    that snapshot, and takes them for garbage. It also uses log versions again, so a replica
-//!    can take its entry for a resend and acknowledge it. The content of the logs shows the truth.
+//! 3. **Confirm.** Every replica compares the end of its log with the primary's, and checks its own
+//!    maps. A primary that was restored from a VM snapshot does not know the shards that it wrote
+//!    after that snapshot, and takes them for garbage. It also uses log versions again, so a
+//!    replica can take its entry for a resend and acknowledge it. The content of the logs shows
+//!    the truth.
 //! 4. **Condemn.** Wait until the monitors have recorded a new mark of this OSD. A mark is a
 //!    counter that an OSD raises and the monitors remember, so they notice an OSD that has gone
 //!    back in time. This exposes a restored primary whose replicas agree with it because they do
-//!    not know of the newer interval either. Without a monitor quorum, nothing is deleted.
-//! 5. **Delete.** The holder obeys only the PG's current primary.
+//!    not know of the newer interval either. Without a monitor quorum, no batch passes this step.
+//! 5. **Delete.** The holder obeys only the PG's primary, as its own osdmap has it.
 //!
 //! Giving up at any step is safe: the shard stays, and a later survey finds it again.
 //!
@@ -98,7 +99,7 @@ impl Pg {
     }
 
     /// Step 1: takes some suspects, and returns those that are neither pinned nor named by a map.
-    /// The others are forgotten, because they become suspects again when they are released.
+    /// The others are forgotten, because their release or a later survey finds them again.
     fn check_suspects(&mut self, ctx: &PgContext<'_>) -> Result<Batch, StoreError> {
         // A missing object's map may name the shard, so such suspects wait for its recovery.
         let mut suspects = std::mem::take(&mut self.coding.garbage.suspects);

@@ -2,8 +2,9 @@
 //!
 //! A write needs every member of its PG, so of two hosts with a cut link, at most one may stay.
 //! The parent module gathers the cuts, decides when to choose, and marks down the OSDs of the hosts
-//! that are left out. Only hosts that the leading monitor hears take part. A side that is also cut
-//! from the monitors' quorum never survives, whatever its size: it goes down like any failed host.
+//! that are left out. Only hosts that the leading monitor hears can be left out here. A side that is
+//! also cut from the monitors' quorum cannot win, whatever its size: it goes down like any failed
+//! host, once it is reported and unless `nodown` is set.
 //!
 //! ```text
 //!  cuts --> 1. conflicts --> 2. candidates --> 3. those that help --> 4. the best --> left out
@@ -128,7 +129,8 @@ fn pgs_required(map: &OsdMap, memory: &Memory, blocking: &[(OsdId, OsdId)]) -> u
         // exchange interrupts I/O, so it must gain something, or equal sides would take turns.
         serving + 1
     } else {
-        // Hosts that are up are cut from each other. Ending that is worthwhile if it loses nothing.
+        // Hosts that are up are cut from each other. Ending that is worthwhile if as many PGs serve
+        // afterwards, even if they are other ones.
         serving.max(1)
     }
 }
