@@ -125,6 +125,8 @@ fn describe(image: &TrashedImage, guaranteed: bool, now_ms: u64) -> Value {
     let left = match (image.removing, image.until_ms.saturating_sub(now_ms)) {
         (true, _) => "half removed".into(),
         (false, 0) => "any time".into(),
+        // Rounding this up to an hour would promise time that the image does not have.
+        (false, left) if left.div_ceil(60_000) < 60 => format!("{} min", left.div_ceil(60_000)),
         (false, left) => format!("{} h", left.div_ceil(HOUR_MS)),
     };
     json!({
