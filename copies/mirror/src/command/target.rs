@@ -39,6 +39,12 @@ impl fmt::Display for Place {
 
 impl Place {
     pub async fn defaults(&self, cluster: &Cluster) -> Result<Settings> {
+        if self.name.contains(':') {
+            bail!(
+                "'{}' is no pool or file system: write image:POOL/IMAGE, subvolume:FS/NAME or POOL",
+                self.name
+            );
+        }
         let (name, map) = (&self.name, cluster.fsmap_after(Epoch::ZERO, cluster.timeout()).await?);
         let mut all = map.file_systems.values().filter(|fs| !fs.is_subvolume());
         if !self.fs {
