@@ -1,10 +1,12 @@
 //! A whole simulated cluster: monitors, OSDs, clients, and what operators do to them.
 
+mod hosts;
 mod snapshots;
 mod survivors;
 
 pub use snapshots::Snapshot;
 
+use crate::combined::Budget;
 use crate::network::{NodeId, mon_name};
 use crate::nodes::hostile;
 use crate::nodes::{ClientNode, HostileNode, MonDisk, MonNode, OsdDisk, OsdNode, Refusal, SimNode};
@@ -43,6 +45,10 @@ pub struct SimCluster {
     pub world: World<SimNode>,
     /// The script that is running, if any.
     pub script: Option<Script>,
+    /// What the modes of a combined run and the nemesis know of each other's faults.
+    pub(crate) budget: Budget,
+    /// The number of permanent monitors. Monitor N runs on host N.
+    pub(crate) mons: usize,
     /// Disks of monitors that are down.
     mon_disks: BTreeMap<usize, MonDisk>,
     /// Disks of OSDs that are down.
@@ -65,6 +71,8 @@ impl SimCluster {
     /// [`SimCluster::add_osd`].
     pub fn new(options: Options, trace: Trace) -> SimCluster {
         let mut cluster = SimCluster {
+            budget: Budget::new(&options),
+            mons: options.mons,
             world: World::new(options, trace),
             script: None,
             mon_disks: BTreeMap::new(),
@@ -304,7 +312,7 @@ impl SimCluster {
         let rng = self.world.rng.fork();
         let now = self.world.now;
         let open = |disk| MonNode::open(config.clone(), disk, now, latency, rng.clone());
-        let twin = self.world.options.restores.then(|| open(disk.clone())).flatten();
+        let twin = self.has_twin(NodeId::Mon(at)).then(|| open(disk.clone())).flatten();
         if let Some(mut node) = open(disk) {
             node.twin = twin.map(Box::new);
             self.world.start(NodeId::Mon(at), SimNode::Mon(Box::new(node)));
@@ -358,7 +366,8 @@ impl SimCluster {
         let rng = self.world.rng.fork();
         let (now, plant) = (self.world.now, self.world.options.plant);
         let open = |disk| OsdNode::open(config.clone(), disk, now, latency, rng.clone(), plant);
-        let twin = self.world.options.restores.then(|| open(disk.copy()).ok()).flatten();
+        let has_twin = self.has_twin(NodeId::Osd(at)) && !disk.is_flaky();
+        let twin = has_twin.then(|| open(disk.copy()).ok()).flatten();
         match open(disk) {
             Ok(mut node) => {
                 node.twin = twin.map(Box::new);

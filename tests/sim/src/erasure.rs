@@ -23,7 +23,9 @@ fn draw_profile(options: &Options, rng: &mut Rng) -> String {
     if options.racks {
         return "2+1".into();
     }
-    let m = rng.range(1, u64::from(options.size).min(options.osds as u64 - 1));
+    // A stripe must outlast the losses that the budget allows.
+    let m_min = crate::combined::losses_max(options) as u64;
+    let m = rng.range(m_min, u64::from(options.size).min(options.osds as u64 - 1));
     format!("{}+{m}", rng.range(2, options.osds as u64 - m + 1))
 }
 

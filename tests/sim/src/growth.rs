@@ -3,11 +3,16 @@
 //!
 //! Checked: each PG always has a place for all its replicas; the failure domain widens; a second
 //! monitor does not vote; unsafe drains and replacements are refused; a replaced disk stays out.
+//!
+//! In a combined run, the nemesis and the other modes strike in place of the power cuts. Each stage
+//! then tells the budget what the cluster survives in it.
 
 use crate::checkers::audit;
 use crate::cluster::SimCluster;
+use crate::combined::{Actor, Allowed, is_calm};
 use crate::network::mon_name;
 use crate::options::{Faults, Options, Work};
+use crate::run::Safety;
 use nacre_admin::growth::{HostDrain, OsdDrain, OsdReplace, OsdUndrain};
 use nacre_admin::{Command, Word, mon, osd};
 use nacre_client::{ErrorCode, OpError};
@@ -21,18 +26,21 @@ use std::time::Duration;
 /// The first host has so many OSDs, and each other host one. Monitor N runs on host N.
 const FIRST_OSDS: usize = 3;
 const STEP: Duration = Duration::from_millis(200);
+/// In a combined run, the administrator changes nothing for this long at three and at five hosts.
+const REST: Duration = Duration::from_secs(8);
 const STAGE_TIMEOUT: Duration = Duration::from_secs(300);
 
 type Checked<T = ()> = Result<T, String>;
 
-/// The options that the first host needs, with a light load that lasts through all stages.
+/// The cluster that the first host has.
+pub(crate) fn first_host(options: Options) -> Options {
+    Options { mons: 1, osds: FIRST_OSDS, size: 3, min_size: 2, ..options }
+}
+
+/// The options of the drill, with a light load that lasts through all stages.
 pub(crate) fn shape(options: Options) -> Options {
     let Work { compound, snapshots, .. } = options.work;
     Options {
-        mons: 1,
-        osds: FIRST_OSDS,
-        size: 3,
-        min_size: 2,
         clients: options.clients.min(2),
         tasks: 1,
         images: false,
@@ -41,7 +49,7 @@ pub(crate) fn shape(options: Options) -> Options {
         faults: Faults { buggify: options.faults.buggify, ..Faults::default() },
         work: Work { compound, snapshots, ..Work::REGISTERS },
         disk_bytes: 64 << 20,
-        ..options
+        ..first_host(options)
     }
 }
 
@@ -62,15 +70,23 @@ fn word(osd: usize) -> Word<OsdId> {
 pub(crate) fn run(cluster: &mut SimCluster, until: Instant) -> Checked {
     cluster.world.following.is_on = true;
     let (rng, next_fault) = (cluster.world.rng.fork(), Some(cluster.world.now));
-    let mut growth = Growth { cluster, rng, hosts: 1, next_fault, victim: None };
+    let mut growth = Growth { cluster, rng, hosts: 1, next_fault, victim: None, beside: None };
     growth.stages().map_err(|why| format!("growth: {why}"))?;
-    growth.pause_faults();
+    growth.pause_faults()?;
     if cluster.world.now < until {
         cluster.world.mark("met: growth and its way back under load");
     }
     let calm = cluster.world.options.calm();
     cluster.world.network.calm(calm);
     Ok(())
+}
+
+/// Goes through the same stages beside the faults of a combined run.
+pub(crate) fn run_beside(cluster: &mut SimCluster, safety: &mut Safety, rng: Rng) -> Checked {
+    cluster.world.following.is_on = true;
+    let beside = Some(safety);
+    let mut growth = Growth { cluster, rng, hosts: 1, next_fault: None, victim: None, beside };
+    growth.stages().map_err(|why| format!("growth: {why}"))
 }
 
 struct Growth<'a> {
@@ -80,20 +96,28 @@ struct Growth<'a> {
     /// When a host loses power, or the victim returns. `None` while faults are paused.
     next_fault: Option<Instant>,
     victim: Option<usize>,
+    /// The faults of a combined run.
+    beside: Option<&'a mut Safety>,
 }
 
 impl Growth<'_> {
     fn stages(&mut self) -> Checked {
+        self.allow(Allowed::SHARED_HOSTS)?;
         self.add_host()?;
         self.check_voters(1)?;
         self.add_host()?;
         self.wait("one replica per host", Self::is_spread)?;
         self.check_voters(3)?;
         self.check_refusals()?;
+        self.rest()?;
+
         self.add_host()?;
         self.add_host()?;
         self.check_voters(5)?;
+        self.rest()?;
         self.replace_disk()?;
+
+        self.allow(Allowed::DRAINING)?;
         let ids = vec![word(self.rng.below(self.cluster.osds.len() as u64) as usize)];
         self.insist(OsdDrain { ids: ids.clone() })?;
         (0..self.rng.below(10)).try_for_each(|_| self.step())?;
@@ -101,8 +125,34 @@ impl Growth<'_> {
         self.remove_two_hosts(false)?;
         self.wait("one replica per host", Self::is_spread)?;
         self.check_voters(3)?;
+
         self.remove_two_hosts(true)?;
-        self.check_voters(1)
+        self.check_voters(1)?;
+        self.allow(Allowed::SHARED_HOSTS)
+    }
+
+    /// Tells the other modes what they may do from now on, and waits for what they may not.
+    fn allow(&mut self, allowed: Allowed) -> Checked {
+        let before = std::mem::replace(&mut self.cluster.budget.allowed, allowed);
+        let is_less =
+            (before.restores && !allowed.restores) || (before.dead_disks && !allowed.dead_disks);
+        self.wait("the repair of a loss", |growth| {
+            let budget = &growth.cluster.budget;
+            Ok(!(budget.is_judging || (is_less && budget.has_losses())))
+        })
+    }
+
+    /// Gives the other modes a cluster whose placement stands still.
+    fn rest(&mut self) -> Checked {
+        if self.beside.is_none() {
+            return Ok(());
+        }
+        self.allow(Allowed::ALL)?;
+        let end = self.cluster.world.now + REST;
+        self.wait("the end of a rest", |growth| {
+            Ok(growth.cluster.world.now >= end && !growth.cluster.budget.is_held())
+        })?;
+        self.allow(Allowed::GROWING)
     }
 
     fn add_host(&mut self) -> Checked {
@@ -114,6 +164,8 @@ impl Growth<'_> {
         self.insist(osd::New { uuid: uuid.clone(), id: Some(word(osd)) })?;
         self.cluster.add_osd(osd, &uuid);
         self.hosts += 1;
+        self.cluster.mons = self.hosts;
+        self.cluster.world.mark("growth: a host added");
         Ok(())
     }
 
@@ -123,6 +175,11 @@ impl Growth<'_> {
         self.insist(HostDrain { names, allow_shared_hosts })?;
         let ids = hosts.map(|host| word(osd_of(host))).to_vec();
         self.insist(osd::SafeToDestroy { ids: ids.clone() })?;
+        if self.cluster.budget.allowed.restores && self.beside.is_some() {
+            // A restore since the answer could have made it wrong.
+            self.allow(Allowed::NOTHING)?;
+            self.insist(osd::SafeToDestroy { ids: ids.clone() })?;
+        }
         hosts.iter().for_each(|&host| self.cluster.destroy_osd(osd_of(host)));
         self.wait("the OSDs' removal", |growth| {
             let _ = growth.ask(osd::Down { ids: ids.clone() })?;
@@ -135,13 +192,14 @@ impl Growth<'_> {
             self.wait("a monitor's removal", |growth| growth.ask(rm.clone()).map(is_removed))?;
             self.cluster.drop_mon(host);
             self.hosts -= 1;
+            self.cluster.mons = self.hosts;
         }
         Ok(())
     }
 
     /// With three hosts, none can be drained. Nor can a disk be replaced while its PG is down.
     fn check_refusals(&mut self) -> Checked {
-        self.pause_faults();
+        self.pause_faults()?;
         self.wait("one replica per host", Self::is_spread)?;
         let drain = HostDrain { names: vec!["h2".into()], allow_shared_hosts: false };
         self.expect_refusal(drain, "needs 3 hosts")?;
@@ -156,12 +214,15 @@ impl Growth<'_> {
     }
 
     fn replace_disk(&mut self) -> Checked {
-        self.pause_faults();
+        self.pause_faults()?;
         self.wait("one replica per host", Self::is_spread)?;
         let osd = self.rng.below(self.cluster.osds.len() as u64) as usize;
+        let osd = self.cluster.budget.spoilt_osd.unwrap_or(osd);
         let id = OsdId(osd as u32);
+        // Shard PGs come and go with the pool's profile.
         let pgs_on = |map: &OsdMap| -> Vec<PgId> {
-            map.pgs().filter(|&pg| map.pg_members(pg).contains(&id)).collect()
+            let replicated = map.pgs().filter(|&pg| map.coded_pg(pg).is_none());
+            replicated.filter(|&pg| map.pg_members(pg).contains(&id)).collect()
         };
         // An OSD that has never started cannot be replaced.
         self.wait("the OSD's first start", |growth| Ok(growth.map()?.is_up(id)))?;
@@ -181,6 +242,9 @@ impl Growth<'_> {
         }
         self.cluster.destroy_osd(osd);
         self.cluster.add_osd(osd, "spare");
+        if self.beside.is_some() {
+            self.cluster.budget.note_replaced_disk();
+        }
         self.resume_faults();
         Ok(())
     }
@@ -258,11 +322,16 @@ impl Growth<'_> {
     }
 
     fn step(&mut self) -> Checked {
-        self.cluster.run_for(STEP);
+        match &mut self.beside {
+            Some(safety) => safety.run_for(self.cluster, STEP)?,
+            None => self.cluster.run_for(STEP),
+        }
         if let Some(failure) = &self.cluster.world.failure {
             return Err(failure.clone());
         }
+        // While a dead disk waits for its successor, the monitors may mark OSDs out.
         if let Some(map) = self.cluster.newest_map()
+            && !(self.cluster.world.options.dead_disk && has_failed_osd(&map))
             && let Some(pg) = map.pgs().find(|&pg| map.pg_members(pg).len() < 3)
         {
             return Err(format!("epoch {} places {pg} on {:?}", map.epoch(), map.pg_members(pg)));
@@ -272,7 +341,7 @@ impl Growth<'_> {
         }
         audit::audit(self.cluster)?;
         if self.victim.is_some() {
-            self.pause_faults();
+            self.pause_faults()?;
             self.resume_faults();
         } else {
             self.kill_host();
@@ -293,19 +362,37 @@ impl Growth<'_> {
         self.schedule_fault(5_000);
     }
 
-    fn pause_faults(&mut self) {
-        self.cluster.start_everything();
-        (self.victim, self.next_fault) = (None, None);
+    /// Ends all faults, for a check that needs every daemon.
+    fn pause_faults(&mut self) -> Checked {
+        if self.beside.is_none() {
+            self.cluster.start_everything();
+            (self.victim, self.next_fault) = (None, None);
+            return Ok(());
+        }
+        self.wait("its turn", |growth| Ok(growth.cluster.budget.try_hold(Actor::Growth)))?;
+        // The budget learns of the nemesis's last fault in the next step.
+        self.step()?;
+        self.wait("the other faults to end", |growth| Ok(is_calm(growth.cluster)))?;
+        self.cluster.budget.is_judging = true;
+        Ok(())
     }
 
     fn resume_faults(&mut self) {
-        self.schedule_fault(5_000);
+        match self.beside {
+            Some(_) => self.cluster.budget.release(Actor::Growth),
+            None => self.schedule_fault(5_000),
+        }
     }
 
     fn schedule_fault(&mut self, delay_ms_max: u64) {
         let delay = Duration::from_millis(self.rng.below(delay_ms_max));
         self.next_fault = Some(self.cluster.world.now + delay);
     }
+}
+
+/// Whether an OSD is out because it has failed. Nothing else marks one out during growth.
+fn has_failed_osd(map: &OsdMap) -> bool {
+    map.osds().any(|(_, info)| !info.is_in() && !info.up)
 }
 
 /// The reply to an earlier attempt may have been lost.

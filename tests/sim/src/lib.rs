@@ -6,6 +6,7 @@
 
 pub mod checkers;
 pub mod cluster;
+pub mod combined;
 mod dead_disk;
 mod erasure;
 pub mod executor;

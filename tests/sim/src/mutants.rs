@@ -64,12 +64,7 @@ fn run_with(
         }
         Way::Probe(probe) => (probe(print).err(), 0),
         Way::Sweep => {
-            let mut options = options(bug, seed);
-            for setting in settings {
-                if let Err(why) = options.set(setting) {
-                    panic!("{why}");
-                }
-            }
+            let options = searched(bug, seed, settings).unwrap_or_else(|why| panic!("{why}"));
             let outcome = run(options, print);
             (outcome.failure, outcome.operations)
         }
@@ -83,6 +78,17 @@ fn run_with(
     };
     let caught = failure.map(|(checker, failure)| Caught { checker, failure });
     Trial { caught, operations }
+}
+
+/// The options of one seed of a search. `combined=1` searches among the ordinary combined runs that
+/// have the bug's mode, in place of the tuned ones.
+pub fn searched(bug: Mutant, seed: u64, settings: &[String]) -> Result<Options, String> {
+    let tuned = options(bug, seed);
+    if !settings.iter().any(|setting| setting == "combined=1") {
+        return tuned.with(settings);
+    }
+    let modes = tuned.modes().map(|mode| format!("{}=1", mode.name()));
+    Options::sweep(seed).with(&Vec::from_iter(modes.chain(settings.iter().cloned())))
 }
 
 thread_local! {

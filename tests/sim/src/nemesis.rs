@@ -9,7 +9,8 @@
 //! the data area of the same disk (a journal that lies is a disk that lies about flushes, after
 //! which no restart of its OSD may count as one of the same), and blocks that cannot be read. What
 //! a device loses that lied about flushes its OSD has forgotten and does not know: [`lies`] says
-//! when that may happen.
+//! when that may happen. In a combined run, the modes draw on the same budget
+//! (`combined/budget.rs`).
 
 mod disks;
 pub mod files;
@@ -102,7 +103,7 @@ impl Nemesis {
             ends: Vec::new(),
             replacing: None,
             replaced: 0,
-            rotten: None,
+            rotten: cluster.budget.spoilt_osd,
             lie: None,
             flaky: None,
             gone: Vec::new(),
@@ -140,10 +141,26 @@ impl Nemesis {
         self.tend_splits(cluster);
         if now >= self.next_at {
             self.plan(cluster);
-            if !self.is_held(now) {
+            if !self.is_held(now) && !cluster.budget.is_held() {
                 self.begin(cluster);
             }
         }
+    }
+
+    /// Whether none of its faults lasts.
+    pub(crate) fn is_idle(&self, cluster: &SimCluster) -> bool {
+        let awake = cluster.world.nodes.values().all(|slot| slot.paused_until <= cluster.world.now);
+        awake && self.ends.is_empty() && !self.operators.has_open_orders() && !self.is_destroying()
+    }
+
+    /// Whether it is replacing the store of an OSD or a monitor, or a device lies.
+    pub(crate) fn is_destroying(&self) -> bool {
+        self.replacing.is_some() || self.lie.is_some() || self.operators.changes_monitors()
+    }
+
+    /// Whether every PG can lose a copy.
+    fn may_destroy(&self, cluster: &mut SimCluster) -> bool {
+        self.replacing.is_none() && !cluster.budget.has_losses() && cluster.is_clean()
     }
 
     /// Nothing is broken any more.
@@ -287,7 +304,7 @@ impl Nemesis {
                 self.ends.push((now + outage, End::StartOsd(at)));
             }
             Fault::CrashMon => {
-                let at = self.rng.below(cluster.world.options.mons as u64) as usize;
+                let at = self.rng.below(cluster.mons as u64) as usize;
                 if cluster.mon_is_up(at) {
                     cluster.world.mark("fault: monitor crash");
                     cluster.crash_mon(at);
@@ -333,7 +350,7 @@ impl Nemesis {
                 // One more than copies: else nobody could take over.
                 let enough = cluster.osds.len() > cluster.world.options.size as usize
                     || self.rng.chance(1, 2);
-                if enough && self.replacing.is_none() && cluster.is_clean() {
+                if enough && self.may_destroy(cluster) {
                     cluster.world.mark("fault: replaced disk");
                     self.replace(cluster, at, false);
                 }
@@ -370,7 +387,7 @@ impl Nemesis {
             Fault::Mons => self.mons(cluster),
             Fault::Gone => {
                 let Some(at) = self.some_osd(cluster) else { return };
-                if self.replacing.is_none() && cluster.is_clean() {
+                if self.may_destroy(cluster) {
                     cluster.world.mark("fault: lost OSD");
                     self.replace(cluster, at, true);
                 }
@@ -384,7 +401,7 @@ impl Nemesis {
                     let after = Duration::from_millis(self.rng.range(100, 8000));
                     self.ends.push((now + after, End::StartOsd(at)));
                 }
-                for at in 0..cluster.world.options.mons {
+                for at in 0..cluster.mons {
                     cluster.crash_mon(at);
                     let after = Duration::from_millis(self.rng.range(100, 8000));
                     self.ends.push((now + after, End::StartMon(at)));
@@ -433,7 +450,7 @@ impl Nemesis {
     /// Cuts nodes off: one from all, two groups from each other, or one direction of one link.
     fn partition(&mut self, cluster: &mut SimCluster) {
         let now = cluster.world.now;
-        let nodes: Vec<NodeId> = (0..cluster.world.options.mons)
+        let nodes: Vec<NodeId> = (0..cluster.mons)
             .map(NodeId::Mon)
             .chain(cluster.osds.iter().copied().map(NodeId::Osd))
             .chain(cluster.users())

@@ -192,6 +192,11 @@ impl Network {
         self.trouble = Trouble::default();
     }
 
+    /// The `Trouble` that is in force.
+    pub fn present_trouble(&self) -> Trouble {
+        self.trouble
+    }
+
     /// Sets what else befalls sessions from now on, and the generator that it is drawn from.
     pub fn trouble(&mut self, trouble: Trouble, rng: Rng) {
         (self.trouble, self.trouble_rng) = (trouble, rng);

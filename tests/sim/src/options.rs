@@ -6,6 +6,10 @@
 //! classes there were at the beginning, and [`Options::swarm`] its second: what was added later is
 //! drawn from a generator of its own, so that a seed's earlier parts stay what they were.
 
+mod modes;
+
+pub use modes::Mode;
+
 use crate::network::Conditions;
 use nacre_types::Rng;
 use std::fmt;
@@ -191,15 +195,18 @@ pub struct Options {
     pub lag_max: u64,
     /// The cluster begins at the first level, and is upgraded during the safety phase.
     pub upgrade: bool,
-    /// The cluster goes from one host to five and back. This sets its shape, load and faults.
+    /// The modes are drawn from the seed, and act beside the workloads and faults. So do any two
+    /// modes without this. A single one is a [drill](Options::drill).
+    pub combined: bool,
+    /// The cluster goes from one host to five and back.
     pub growth: bool,
     /// Planned changes of placement are measured first. This sets the shape, load and faults.
     pub movement: bool,
-    /// Hosts are restored from snapshots, in place of the workloads and faults.
+    /// Hosts are restored from snapshots.
     pub restores: bool,
-    /// Links between hosts are cut, in place of the workloads and faults.
+    /// Links between hosts are cut.
     pub partitions: bool,
-    /// A filled cluster loses a disk, in place of the workloads and faults.
+    /// A disk dies without warning.
     pub dead_disk: bool,
     /// The pools are erasure-coded, with profiles that are drawn from the seed.
     pub erasure: bool,
@@ -400,6 +407,7 @@ impl Options {
             log_entries: *rng.pick(&[12, 100, 1000]).expect("not empty"),
             lag_max: 16,
             upgrade: false,
+            combined: false,
             growth: false,
             movement: false,
             restores: false,
@@ -485,23 +493,8 @@ impl Options {
     /// The same, less what would break the fault budget: what spoils a copy needs a second
     /// acknowledged one, and a pool that loses whole disks does not also have a spoilt one.
     pub fn within_budget(mut self) -> Options {
-        if self.erasure {
-            self = crate::erasure::shape(self);
-        }
-        if self.growth {
-            self = crate::growth::shape(self);
-        }
-        if self.partitions {
-            return crate::partitions::shape(self);
-        }
-        if self.dead_disk {
-            return crate::dead_disk::shape(self);
-        }
-        if self.restores {
-            return crate::restores::shape(Options { near: false, ..self });
-        }
-        if self.movement {
-            self = crate::movement::shape(self);
+        for limit in self.limits() {
+            self = (limit.apply)(self);
         }
         let spoils = self.faults.spoils();
         if spoils {
@@ -545,6 +538,7 @@ impl Options {
             "log_entries" => self.log_entries = number()? as usize,
             "lag_max" => self.lag_max = number()?,
             "upgrade" => self.upgrade = number()? != 0,
+            "combined" => self.combined = number()? != 0,
             "growth" => self.growth = number()? != 0,
             "partitions" => self.partitions = number()? != 0,
             "dead_disk" => self.dead_disk = number()? != 0,
@@ -595,6 +589,7 @@ impl fmt::Display for Options {
             self.unit,
             self.fault_interval,
             self.faults
-        )
+        )?;
+        self.modes().try_for_each(|mode| write!(f, "; {}", mode.name()))
     }
 }

@@ -4,12 +4,15 @@
 //! that is fully connected and has a quorum. Host `n` has client `n`, and OSD and monitor `n` if
 //! they exist. In two sites, the even and the odd hosts, the last monitor is the witness.
 
+pub(crate) mod graph;
+
 use crate::checkers::history::{Action, Answer};
 use crate::cluster::SimCluster;
 use crate::network::{NodeId, mon_name};
 use crate::options::{Faults, Options, Work};
 use crate::run::{POOL, admin, ask};
 use crate::workload::Units;
+use graph::{Graph, Oracle};
 use nacre_admin::pg::Locate;
 use nacre_admin::sites::Stretch;
 use nacre_maps::OsdMap;
@@ -21,13 +24,11 @@ use std::time::Duration;
 
 const UNITS: Units = Units(8);
 /// Writes resume within this time after one link, or the link between the sites, is cut.
-const RESUME: Duration = Duration::from_secs(15);
+pub(crate) const RESUME: Duration = Duration::from_secs(15);
 /// Other graphs can take an election and a second choice.
-const RESUME_AT_LAST: Duration = Duration::from_secs(40);
+pub(crate) const RESUME_AT_LAST: Duration = Duration::from_secs(40);
 const MINUTE: Duration = Duration::from_secs(60);
 const OSDMAPS_MAX: u64 = 5;
-
-type Graph = BTreeSet<(usize, usize)>;
 
 struct Write {
     host: usize,
@@ -94,7 +95,7 @@ pub fn run(cluster: &mut SimCluster) -> Result<(), String> {
         drill.heal()?;
         // The second graph meets hosts that are down, and have old data.
         for _ in 0..2 {
-            let graph = drill.draw_graph();
+            let graph = graph::draw(&mut drill.rng, drill.hosts.len());
             drill.cut(&graph, RESUME_AT_LAST)?;
         }
     }
@@ -119,34 +120,14 @@ impl Drill<'_> {
         self.cluster.newest_map().expect("the monitors run")
     }
 
-    fn pairs(count: usize) -> impl Iterator<Item = (usize, usize)> {
-        (0..count).flat_map(|a| (0..a).map(move |b| (a, b)))
-    }
-
-    /// Cuts all these links in one direction, in the other, or in both.
-    fn direct(&mut self, links: &[(usize, usize)]) -> Graph {
-        let ways = [0..1, 1..2, 0..2, 0..2][self.rng.below(4) as usize].clone();
-        links.iter().flat_map(|&(a, b)| [(a, b), (b, a)][ways.clone()].to_vec()).collect()
-    }
-
     fn draw_link(&mut self, has_sites: bool) -> Graph {
-        let mut links = Vec::from_iter(Drill::pairs(self.cluster.world.options.osds));
+        let mut links = Vec::from_iter(graph::pairs(self.cluster.world.options.osds));
         self.rng.shuffle(&mut links);
         match has_sites && self.rng.chance(2, 3) {
             true => links.retain(|(a, b)| a % 2 != b % 2),
             false => links.truncate(1),
         }
-        self.direct(&links)
-    }
-
-    fn draw_graph(&mut self) -> Graph {
-        let (percent, mut graph) = (self.rng.range(15, 55), Graph::new());
-        for link in Drill::pairs(self.hosts.len()) {
-            if self.rng.chance(percent, 100) {
-                graph.extend(self.direct(&[link]));
-            }
-        }
-        graph
+        graph::direct(&mut self.rng, &links)
     }
 
     fn apply(&mut self, graph: &Graph) {
@@ -182,27 +163,10 @@ impl Drill<'_> {
 
     /// The most PGs that a connected set with a quorum could serve, given who has their last writes.
     fn best(&mut self, graph: &Graph) -> usize {
-        let (map, mut started) = (self.map(), BTreeMap::new());
-        for node in self.cluster.world.nodes.values_mut().filter_map(|slot| slot.node.osd()) {
-            let id = node.osd().config().id;
-            started.extend(node.osd().pgs().map(|pg| ((pg.id, id), pg.info.last_epoch_started)));
-        }
-        let Options { mons, min_size, .. } = self.cluster.world.options;
-        let serving = |set: u32| {
-            let has = |host: usize| set >> host & 1 == 1;
-            let nodes =
-                self.hosts.iter().enumerate().filter(|(at, _)| has(*at)).flat_map(|it| it.1);
-            let votes = nodes.filter(|node| matches!(node, NodeId::Mon(_))).count();
-            let serves = |&pg: &PgId| {
-                let start = |osd: &OsdId| started.get(&(pg, *osd));
-                let inside = || map.pg_members(pg).iter().filter(|osd| has(osd.0 as usize));
-                inside().count() >= min_size as usize
-                    && inside().map(start).max() == map.pg_members(pg).iter().map(start).max()
-            };
-            let is_connected = !graph.iter().any(|&(a, b)| has(a) && has(b));
-            if is_connected && 2 * votes > mons { map.pgs().filter(serves).count() } else { 0 }
-        };
-        (0..1 << self.hosts.len()).map(serving).max().unwrap_or(0)
+        let map = self.map();
+        let oracle = Oracle::new(self.cluster, map);
+        let sets = graph::connected_quorums(&self.hosts, graph);
+        sets.iter().map(|osds| oracle.served_by(osds).len()).max().unwrap_or(0)
     }
 
     fn cut(&mut self, graph: &Graph, limit: Duration) -> Result<(), String> {

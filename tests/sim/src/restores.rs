@@ -2,7 +2,6 @@
 //!
 //! Nothing that was acknowledged may be lost, unless health is in error and stays so. One command
 //! must then lead to a clean cluster with equal replicas. A single restored host must need none.
-//! On coded pools only one host is restored, because more can take too many shards with them.
 
 use crate::checkers::history::{Action, Answer};
 use crate::cluster::{SimCluster, Snapshot};
@@ -22,7 +21,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 const OBJECTS: u64 = 8;
-const ERRORS: [&str; 2] = ["MON_ROLLED_BACK", "OSD_ROLLED_BACK"];
+const UNITS: Units = Units(8);
+pub(crate) const ERRORS: [&str; 2] = ["MON_ROLLED_BACK", "OSD_ROLLED_BACK"];
 /// A restore to less than this long before the last recorded mark cannot be noticed.
 const NOTICED_AFTER_MS: u64 = 3_000;
 const SETTLE: Duration = Duration::from_secs(45);
@@ -35,8 +35,6 @@ pub fn shape(options: Options) -> Options {
     let mut rng = Rng::new(options.seed ^ 0x7265_7374);
     let shapes: [(usize, usize, u32); 7] =
         [(3, 3, 3), (3, 3, 3), (1, 3, 3), (3, 2, 2), (3, 6, 3), (5, 5, 3), (1, 2, 2)];
-    let mut shapes = shapes.to_vec();
-    shapes.retain(|&(mons, osds, _)| !options.erasure || mons.min(osds) >= 3);
     let &(mons, osds, size) = rng.pick(&shapes).expect("the list is not empty");
     Options {
         mons,
@@ -47,16 +45,13 @@ pub fn shape(options: Options) -> Options {
         pg_num: 4,
         shared_disks: 0,
         upgrade: false,
+        near: false,
         faults: Faults::default(),
         work: Work::REGISTERS,
         conditions: options.calm(),
         disk_bytes: 64 << 20,
         ..options
     }
-}
-
-fn units(cluster: &SimCluster) -> Units {
-    Units(if cluster.world.options.erasure { 2048 } else { 8 })
 }
 
 struct Drill<'a> {
@@ -87,7 +82,6 @@ pub fn run(cluster: &mut SimCluster) -> Result<(), String> {
         let round = drill.restore_hosts(number)?;
         drill.judge(&round)?;
     }
-    crate::checkers::shards::check(drill.cluster)?;
     drill.check_monitors_wait()?;
     drill.cluster.fsck_all().into_iter().next().map_or(Ok(()), Err)
 }
@@ -105,7 +99,6 @@ impl Drill<'_> {
     fn start_writers(&mut self, round: u64) {
         for task in 0..4 {
             let (client, acknowledged) = (NodeId::Client(task % 2), self.acknowledged.clone());
-            let units = units(self.cluster);
             let first = round << 32 | (task as u64 + 1) << 24;
             self.cluster.as_client(client, async move |handle| {
                 let Ok(pool) = handle.pool(POOL).await else { return };
@@ -113,7 +106,7 @@ impl Drill<'_> {
                 for number in first + task as u64.. {
                     let (object, action) =
                         (format!("o{}", number % OBJECTS), Action::Append(number));
-                    if units.perform(&pool, &object, &action).await == Answer::Done {
+                    if UNITS.perform(&pool, &object, &action).await == Answer::Done {
                         acknowledged.borrow_mut().insert(number, handle.now());
                     }
                     handle.sleep(Duration::from_millis(400)).await;
@@ -128,14 +121,14 @@ impl Drill<'_> {
     }
 
     fn restore_hosts(&mut self, number: u64) -> Result<Round, String> {
-        let Options { mons, osds, size, erasure, .. } = self.cluster.world.options;
+        let Options { mons, osds, size, .. } = self.cluster.world.options;
         let revoked = format!("client.round{number}");
         let order = |words: &str| format!(r#"{{"prefix":"auth {words}","entity":"{revoked}"}}"#);
         crate::run::command(self.cluster, order("get-or-create"))?;
         self.wait(1_000, 4_000);
         self.rng.shuffle(&mut self.hosts);
         let hosts = self.hosts.clone();
-        let count = if erasure { 1 } else { self.rng.range(1, hosts.len() as u64 + 1) as usize };
+        let count = self.rng.range(1, hosts.len() as u64 + 1) as usize;
         let (restored, first_snapshot) = (&hosts[..count], self.cluster.world.now);
         let mut snapshots: BTreeMap<usize, Vec<Snapshot>> = BTreeMap::new();
         let (with_memory, apart_ms) = (self.rng.chance(1, 2), self.rng.below(2) * 4_000 + 1);
@@ -146,7 +139,7 @@ impl Drill<'_> {
             self.wait(0, apart_ms);
         }
         let stale = hosts.get(count).copied().filter(|&host| mons > 1 || host > 0);
-        let stale = stale.filter(|_| !erasure && self.rng.chance(1, 2));
+        let stale = stale.filter(|_| self.rng.chance(1, 2));
         if let Some(host) = stale {
             self.power_off(host);
             self.wait(12_000, 20_000);
@@ -271,9 +264,7 @@ impl Drill<'_> {
             let health = serde_json::json!(ask(self.cluster, Health { detail: true })?);
             return Err(format!("restores: not clean: {:?}; {health}", self.cluster.why_pgs()));
         }
-        let map = self.cluster.newest_map().ok_or("no monitor runs")?;
-        let pgs = ask(self.cluster, pg::Ls::default())?.pg_stats.into_iter().map(|pg| pg.pgid.0);
-        for pg in pgs.filter(|&pg| map.coded_pg(pg).is_none()) {
+        for pg in ask(self.cluster, pg::Ls::default())?.pg_stats.into_iter().map(|pg| pg.pgid.0) {
             admin(self.cluster, SETTLE, "deep-scrub", async move |handle| {
                 handle.pg_admin(pg, "deep-scrub", "{}").await.map_err(|e| e.to_string())
             })?;
@@ -287,11 +278,10 @@ impl Drill<'_> {
     }
 
     fn check_contents(&mut self, kept_until: Instant) -> Result<(), String> {
-        let units = units(self.cluster);
         let stored = admin(self.cluster, SETTLE, "reading", async move |handle| {
             let (pool, mut stored) = (handle.pool(POOL).await.map_err(|e| e.to_string())?, vec![]);
             for object in 0..OBJECTS {
-                match units.perform(&pool, &format!("o{object}"), &Action::Read).await {
+                match UNITS.perform(&pool, &format!("o{object}"), &Action::Read).await {
                     Answer::Content(numbers) => stored.extend(numbers.unwrap_or_default()),
                     answer => return Err(format!("o{object} is {answer:?}")),
                 }

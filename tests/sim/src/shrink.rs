@@ -56,6 +56,9 @@ pub fn shrink(
             if smaller.set(&setting).is_err() || smaller == shrunk.options {
                 continue;
             }
+            if smaller.check_setting(&setting).is_err() {
+                continue;
+            }
             match failure(&smaller) {
                 Some(failure) if kind(&failure) == kind(&shrunk.failure) => {
                     tell(&setting, &failure);

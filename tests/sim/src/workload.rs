@@ -157,6 +157,9 @@ impl Task {
             action.clone(),
         );
         let answer = self.units.perform(pool, object, &action).await;
+        if answer == Answer::Done {
+            nacre_types::reached("work: an object changed");
+        }
         self.worker.history.borrow_mut().answer(&invocation, self.worker.clock.now(), answer);
     }
 }

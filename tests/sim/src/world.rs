@@ -16,7 +16,7 @@ use crate::checkers::map_hash::MapHash;
 use crate::checkers::one_writer::OneWriter;
 use crate::checkers::{shards, shared_disks};
 use crate::network::{Arrival, Network, NetworkEvent, NodeId, mon_name};
-use crate::options::Options;
+use crate::options::{Mode, Options};
 use crate::releases::Releases;
 use crate::trace::Trace;
 use clock::NodeClock;
@@ -154,6 +154,11 @@ pub struct World<N> {
     pub chatter: Chatter,
     pub releases: Releases,
     pub following: Following,
+    /// OSDs that were restored with their memory, each with the newest epoch at that time.
+    pub(crate) resumed: BTreeMap<OsdId, Epoch>,
+    /// In the drill of restores, two histories use the same versions and epochs. It has a checker
+    /// of its own.
+    may_fork: bool,
     evictions: Evictions,
     /// Requests that change something.
     writes: BTreeSet<RequestId>,
@@ -186,6 +191,8 @@ impl<N: Node> World<N> {
         World {
             now: Instant::from_millis(1),
             releases: Releases::new(&options),
+            resumed: BTreeMap::new(),
+            may_fork: options.drill() == Some(Mode::Restores),
             options,
             rng,
             network,
@@ -522,7 +529,7 @@ impl<N: Node> World<N> {
             slot.node.check();
             if let Some((epoch, hash)) = slot.node.map()
                 && epoch != slot.epoch
-                && !self.options.restores
+                && !self.may_fork
             {
                 slot.epoch = epoch;
                 let map = slot.node.osdmap().filter(|_| self.options.shared_disks > 0);
@@ -555,8 +562,7 @@ impl<N: Node> World<N> {
 
     fn send(&mut self, from: NodeId, to: Address, mut packet: Packet) {
         self.releases.sent(from, &mut packet);
-        // Two histories use the same versions and epochs, and have a checker of their own.
-        if !self.options.restores {
+        if !self.may_fork {
             self.watch_writes(from, &to, &packet);
             self.watch_uploads(&packet);
             self.watch_racks(from, &packet);

@@ -4,6 +4,7 @@
 
 use crate::cluster::SimCluster;
 use crate::network::NodeId;
+use crate::world::Node as _;
 use nacre_osd::pg::{Pg, State};
 use nacre_types::{EVersion, Needs, OsdId, PgId, RequestId};
 use std::collections::BTreeMap;
@@ -72,8 +73,7 @@ pub fn audit(cluster: &mut SimCluster) -> Result<(), String> {
             let (calls, _) = client.cluster.inflight();
             bound(&id.to_string(), "requests under way", calls, CLIENT_CALLS_MAX)?;
         }
-        let Some(osd) = slot.node.osd() else { continue };
-        let osd = osd.osd();
+        let Some(osd) = cluster.world.nodes[&id].node.machine() else { continue };
         let (me, tunables) = (osd.config().id, &osd.config().tunables);
         // Packets that wait for a newer map have a quarter more.
         let bytes_max = tunables.queued_bytes_max as usize / 4 * 5;
@@ -98,6 +98,7 @@ pub fn audit(cluster: &mut SimCluster) -> Result<(), String> {
                 ));
             }
             match pg.state() {
+                _ if cluster.world.is_from_snapshot(pg) => {}
                 State::Active if pg.is_primary() => drop(primaries.insert(pg.id, Log::of(me, pg))),
                 State::ReplicaActive => members.entry(pg.id).or_default().push(Log::of(me, pg)),
                 _ => {}

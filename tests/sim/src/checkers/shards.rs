@@ -28,7 +28,7 @@ pub struct Ledger {
     unacknowledged: BTreeSet<u64>,
 }
 
-fn maps(osd: &SimOsd, pg: &Pg) -> Vec<(ObjectId, StripeMap)> {
+pub(crate) fn maps(osd: &SimOsd, pg: &Pg) -> Vec<(ObjectId, StripeMap)> {
     let Some(pool) = osd.map().pool(pg.id.pool) else { return Vec::new() };
     let (first, end) = ObjectId::pg_key_range(pg.id, pool.pg_num);
     let objects = osd.store().list(&first, true, &end, usize::MAX).unwrap_or_default();
@@ -99,7 +99,8 @@ impl<N: Node> World<N> {
         let mut osds = self.nodes.values().filter_map(|slot| slot.node.machine());
         let user = osds.find_map(|osd| {
             let pg = osd.pg(id).filter(|pg| pg.members.is_acting(pg.me) && osd.is_up())?;
-            let is_active = matches!(pg.state(), State::Active | State::ReplicaActive);
+            let is_active = matches!(pg.state(), State::Active | State::ReplicaActive)
+                && !self.is_from_snapshot(pg);
             let is_gone = |id| self.shards.deleted.get(&id).is_some_and(|&at| at <= pg.interval());
             let mut maps = maps(osd, pg).into_iter().filter(|_| is_active);
             let (object, _) = maps.find(|(_, map)| map.shards().any(|shard| is_gone(shard.id)))?;

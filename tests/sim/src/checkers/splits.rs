@@ -14,8 +14,7 @@ pub fn check(cluster: &mut SimCluster) -> Result<(), String> {
         return Ok(());
     }
     for node in cluster.world.nodes.values_mut().filter_map(|slot| slot.node.osd()) {
-        let mut is_flaky = false;
-        node.with_disk(|_, kv| is_flaky = kv.is_flaky());
+        let is_flaky = node.has_flaky_index();
         let osd = node.osd();
         // One that has stopped may have taken a map without applying it.
         if !is_flaky && osd.is_up() {

@@ -6,6 +6,7 @@
 use super::SimCluster;
 use crate::network::NodeId;
 use crate::nodes::{MonDisk, OsdDisk, SimNode};
+use nacre_types::OsdId;
 
 enum Contents {
     Mon(usize, MonDisk),
@@ -20,6 +21,14 @@ pub struct Snapshot {
 }
 
 impl SimCluster {
+    /// A twin doubles the cost of its daemon, so a combined run has them on one host. `buggify`
+    /// would send a twin another way than its daemon.
+    pub(super) fn has_twin(&self, node: NodeId) -> bool {
+        let options = &self.world.options;
+        let is_chosen = self.host_of(node) == Some(self.budget.twinned_host);
+        options.restores && !options.faults.buggify && (is_chosen || !options.is_combined())
+    }
+
     /// `None` if the daemon does not run. Only its first snapshot in a run can have its memory.
     pub fn snapshot(&mut self, node: NodeId, with_memory: bool) -> Option<Snapshot> {
         let slot = self.world.nodes.get_mut(&node)?;
@@ -55,6 +64,9 @@ impl SimCluster {
                 self.mon_disks.retain(|&at, _| node != NodeId::Mon(at));
                 self.osd_disks.retain(|&at, _| node != NodeId::Osd(at));
                 self.world.mark("fault: restored with memory");
+                if let (NodeId::Osd(at), Some(map)) = (node, self.newest_map()) {
+                    self.world.resumed.insert(OsdId(at as u32), map.epoch());
+                }
                 self.world.resume(node, process, run);
             }
         }

@@ -39,7 +39,7 @@ enum Stage {
 impl Nemesis {
     pub(super) fn lie(&mut self, cluster: &mut SimCluster, outage: Duration) {
         let now = cluster.world.now;
-        if self.lie.is_some() {
+        if self.lie.is_some() || cluster.budget.has_losses() {
             return;
         }
         let Some(at) = self.spoilt_osd(cluster).filter(|&at| cluster.osd_is_up(at)) else { return };
@@ -61,7 +61,7 @@ impl Nemesis {
     }
 
     /// Whether nothing else may break for now.
-    pub(super) fn is_held(&self, now: Instant) -> bool {
+    pub(crate) fn is_held(&self, now: Instant) -> bool {
         self.lie.as_ref().is_some_and(|lie| match lie.stage {
             Stage::Lying(until) => lie.cut.is_some() && now >= until,
             Stage::Down(_) | Stage::Back => true,
@@ -121,7 +121,7 @@ impl Nemesis {
     fn is_calm(&self, cluster: &mut SimCluster) -> bool {
         let now = cluster.world.now;
         let awake = cluster.world.nodes.values().all(|slot| slot.paused_until <= now);
-        awake && self.ends.is_empty() && self.replacing.is_none() && cluster.is_clean()
+        awake && self.ends.is_empty() && !cluster.budget.is_cut && self.may_destroy(cluster)
     }
 
     /// An OSD dies. Where a device lies, the machine keeps its power: only [`Nemesis::tend_lie`]

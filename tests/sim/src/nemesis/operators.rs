@@ -25,6 +25,16 @@ pub(super) struct Operators {
     open: Rc<Cell<u64>>,
 }
 
+impl Operators {
+    pub(super) fn has_open_orders(&self) -> bool {
+        self.open.get() > 0
+    }
+
+    pub(super) fn changes_monitors(&self) -> bool {
+        self.mons.is_some()
+    }
+}
+
 /// A change of the monitors under way.
 struct Membership {
     at: usize,
@@ -176,7 +186,7 @@ impl Nemesis {
     /// Adds a monitor and takes one away: a new one, or one of the first that then comes back with
     /// an empty disk.
     pub(super) fn mons(&mut self, cluster: &mut SimCluster) {
-        if self.operators.mons.is_some() {
+        if self.operators.mons.is_some() || cluster.budget.has_losses() {
             return;
         }
         let first = cluster.world.options.mons;

@@ -41,7 +41,11 @@ fn pg_num_at(cluster: &mut SimCluster, osd: usize, pool: PoolId) -> Option<u32> 
 impl Nemesis {
     pub(super) fn tend_splits(&mut self, cluster: &mut SimCluster) {
         let (now, faults) = (cluster.world.now, cluster.world.options.faults);
-        if !faults.split || now < self.splits.next_at || self.is_held(now) {
+        if !faults.split
+            || now < self.splits.next_at
+            || self.is_held(now)
+            || cluster.budget.is_held()
+        {
             return;
         }
         let Splits { rng, next_at, pg_num_max, targets } = &mut self.splits;

@@ -69,7 +69,8 @@ pub enum Refusal {
 /// A running OSD: the real machine and store, over a disk that completes requests late and in any
 /// order.
 pub struct OsdNode {
-    /// Gets the same events, to become a snapshot with memory.
+    /// Gets the same events, to become a snapshot with memory. It is dropped when a fault strikes
+    /// the disk, because it would go another way from there.
     pub twin: Option<Box<OsdNode>>,
     osd: Osd<Store<SimKv>>,
     disk: SimDisk,
@@ -201,6 +202,7 @@ impl OsdNode {
 
     /// Flips a bit somewhere in the data area; false if nothing is there yet.
     pub fn rot(&mut self, rng: &mut Rng) -> bool {
+        self.twin = None;
         let from = self.osd.store().superblock().data_offset;
         let blocks: Vec<u64> = self.disk.blocks_from(from).collect();
         let Some(block) = rng.pick(&blocks) else { return false };
@@ -210,6 +212,7 @@ impl OsdNode {
 
     /// A block of the data area cannot be read any more; false if nothing is there yet.
     pub fn break_block(&mut self, rng: &mut Rng) -> bool {
+        self.twin = None;
         let from = self.osd.store().superblock().data_offset;
         let blocks: Vec<u64> = self.disk.blocks_from(from).collect();
         let Some(block) = rng.pick(&blocks) else { return false };
@@ -219,6 +222,7 @@ impl OsdNode {
 
     /// One of the next writes to the data area is lost, or lands beside its place.
     pub fn spoil_write(&mut self, misdirect: bool) {
+        self.twin = None;
         self.disk.spoil_from(self.osd.store().superblock().data_offset);
         if misdirect {
             self.disk.misdirect_writes(1);
@@ -227,8 +231,14 @@ impl OsdNode {
         }
     }
 
+    /// Whether the index is set to fail requests now and then.
+    pub fn has_flaky_index(&self) -> bool {
+        self.kv.is_flaky()
+    }
+
     /// Acts on the disk and the index.
     pub fn with_disk(&mut self, act: impl FnOnce(&mut SimDisk, &SimKv)) {
+        self.twin = None;
         act(&mut self.disk, &self.kv);
     }
 
@@ -243,6 +253,7 @@ impl OsdNode {
 
     /// The disk takes so many times as long as usual.
     pub fn slow(&mut self, slowness: u32) {
+        self.twin.iter_mut().for_each(|twin| twin.slow(slowness));
         self.slowness = slowness;
     }
 

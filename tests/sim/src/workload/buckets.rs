@@ -194,6 +194,7 @@ impl BucketTask {
                 let size = *self.worker.rng.pick(&SIZES).expect("sizes");
                 let place = Place::Key(self.bucket.clone(), bytes(key));
                 put(place, *id, *id, size, *condition).await?;
+                nacre_types::reached("work: a key stored");
                 Answer::Stored
             }
             Action::List { .. } => Answer::Unknown,

@@ -60,6 +60,9 @@ impl Mount {
         let (mut open, durable) =
             (self.provisional.borrow_mut(), self.files.early_answers_durable());
         while let Some((_, invocation, at, answer)) = open.pop_front_if(|one| one.0 <= durable) {
+            if answer == Answer::Done {
+                nacre_types::reached("work: a file changed");
+            }
             history.borrow_mut().answer(&invocation, at, answer);
         }
     }

@@ -11,6 +11,12 @@ impl<N: Node> World<N> {
         node == NodeId::Client(self.options.clients + 1)
     }
 
+    /// Whether a copy is in an interval that its OSD has brought back from a snapshot. It can then
+    /// look active with an old log. The checkers of leases and replies show that it serves nobody.
+    pub(crate) fn is_from_snapshot(&self, pg: &nacre_osd::pg::Pg) -> bool {
+        self.resumed.get(&pg.me).is_some_and(|&epoch| pg.interval() <= epoch)
+    }
+
     fn goes_to_hostile(&self, from: NodeId, to: &Address) -> bool {
         let Address::Session(session) = to else { return false };
         self.network.other_end(*session, from).is_some_and(|node| self.is_hostile(node))

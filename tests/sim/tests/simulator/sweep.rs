@@ -151,10 +151,12 @@ fn seeds_that_once_failed() {
         }
         // A line that needs splits names them in a setting.
         options.faults.split = false;
-        for setting in words.take_while(|word| word.contains('=')) {
-            options.set(setting).expect("a setting");
+        let settings = Vec::from_iter(words.take_while(|word| word.contains('=')));
+        // A combined seed was found with all that it draws.
+        if settings.contains(&"combined=1") {
+            options = Options::sweep(seed);
         }
-        check(options);
+        check(options.with(&settings).expect("settings that go together"));
     }
 }
 

@@ -13,7 +13,7 @@ mod suite {
     use crate::sim::cpu_seconds;
     use anyhow::{Context as _, bail};
     use nacre_sim::Options;
-    use nacre_sim::mutants::{Caught, control, is_certain, is_evidence, trial};
+    use nacre_sim::mutants::{Caught, control, is_certain, is_evidence, searched, trial};
     use nacre_types::mutant::Mutant;
     use std::process::ExitCode;
 
@@ -73,6 +73,9 @@ mod suite {
         }
         if args.only.is_empty() {
             args.only = Mutant::ALL.to_vec();
+        }
+        for &bug in args.only.iter().filter(|&&bug| !is_certain(bug)) {
+            searched(bug, args.from, &args.settings).map_err(anyhow::Error::msg)?;
         }
         Ok(args)
     }

@@ -1,16 +1,27 @@
 //! `cargo xtask sim`: sweeps of seeds, and single ones to look at.
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail};
+use nacre_sim::combined::Meetings;
 use nacre_sim::shrink::{self, attempt};
 use nacre_sim::{Options, Outcome, run};
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
+/// The seeds of a sweep that names neither their number nor its minutes.
+const SEEDS: u64 = 20;
+/// The exit status of a sweep in which no seed failed, but whose time ended before its seeds did.
+const INCOMPLETE: u8 = 3;
+
+#[derive(Clone)]
 struct Args {
-    seeds: u64,
+    /// `None` for as many as fit into `minutes`.
+    seeds: Option<u64>,
+    /// `None` for one on each CPU.
+    threads: Option<NonZeroUsize>,
     from: u64,
     minutes: Option<f64>,
     seed: Option<u64>,
@@ -27,11 +38,8 @@ struct Args {
 
 impl Args {
     fn options(&self, seed: u64) -> anyhow::Result<Options> {
-        let mut options = if self.drawn { Options::draw(seed) } else { Options::sweep(seed) };
-        for setting in &self.settings {
-            options.set(setting).map_err(anyhow::Error::msg)?;
-        }
-        Ok(options.within_budget())
+        let options = if self.drawn { Options::draw(seed) } else { Options::sweep(seed) };
+        options.with(&self.settings).map_err(|why| anyhow!("seed {seed}: {why}"))
     }
 
     /// How to see a failed seed again.
@@ -45,7 +53,8 @@ impl Args {
 
 fn parse(words: &[&str]) -> anyhow::Result<Args> {
     let mut args = Args {
-        seeds: 20,
+        seeds: None,
+        threads: None,
         from: 1,
         minutes: None,
         seed: None,
@@ -60,7 +69,8 @@ fn parse(words: &[&str]) -> anyhow::Result<Args> {
     while let Some(&word) = words.next() {
         let mut value = || words.next().with_context(|| format!("{word} needs a value"));
         match word {
-            "--seeds" => args.seeds = value()?.parse().context("--seeds")?,
+            "--seeds" => args.seeds = Some(value()?.parse().context("--seeds")?),
+            "--threads" => args.threads = Some(value()?.parse().context("--threads")?),
             "--from" => args.from = value()?.parse().context("--from")?,
             "--minutes" => args.minutes = Some(value()?.parse().context("--minutes")?),
             "--seed" => args.seed = Some(value()?.parse().context("--seed")?),
@@ -73,6 +83,9 @@ fn parse(words: &[&str]) -> anyhow::Result<Args> {
             "--faults" => args.settings.push(format!("faults={}", value()?)),
             _ => bail!("'{word}' is not an option of 'sim'"),
         }
+    }
+    if args.minutes.is_none() {
+        args.seeds.get_or_insert(SEEDS);
     }
     Ok(args)
 }
@@ -154,31 +167,34 @@ fn report(outcome: &Outcome, args: &Args) {
     }
 }
 
-/// The outcomes of the seeds asked for, as they come: a worker for each CPU takes the next seed.
-/// Runs share nothing, so what each does is the same however many there are.
-fn outcomes(args: &Args) -> anyhow::Result<mpsc::Receiver<(u64, Result<Outcome, String>)>> {
+/// What came of a seed. The outer error says why its settings were refused.
+type Attempt = anyhow::Result<(Options, Result<Outcome, String>)>;
+
+/// The outcomes of the seeds asked for, as they come: each worker takes the next seed. Runs share
+/// nothing, so what each does is the same however many there are.
+fn outcomes(args: &Args) -> mpsc::Receiver<Attempt> {
     let deadline =
         args.minutes.map(|minutes| Instant::now() + Duration::from_secs_f64(minutes * 60.0));
-    let seeds = (args.from..args.from.saturating_add(args.seeds))
-        .map(|seed| Ok((seed, args.options(seed)?)))
-        .collect::<anyhow::Result<Vec<_>>>()?;
-    let seeds = Arc::new(Mutex::new(seeds.into_iter()));
+    let seeds = args.from..args.from.saturating_add(args.seeds.unwrap_or(u64::MAX));
+    let seeds = Arc::new(Mutex::new(seeds));
     let (sender, outcomes) = mpsc::channel();
-    for _ in 0..thread::available_parallelism().map_or(1, |count| count.get()) {
-        let (seeds, sender) = (Arc::clone(&seeds), sender.clone());
+    let threads = args.threads.or(thread::available_parallelism().ok());
+    for _ in 0..threads.map_or(1, NonZeroUsize::get) {
+        let (seeds, sender, args) = (Arc::clone(&seeds), sender.clone(), args.clone());
         thread::spawn(move || {
             while deadline.is_none_or(|deadline| Instant::now() < deadline) {
-                let Some((seed, options)) = seeds.lock().expect("nothing panics under it").next()
-                else {
+                let Some(seed) = seeds.lock().expect("nothing panics under it").next() else {
                     return;
                 };
-                if sender.send((seed, attempt(options))).is_err() {
+                let result = args.options(seed).map(|options| (options.clone(), attempt(options)));
+                let is_refused = result.is_err();
+                if sender.send(result).is_err() || is_refused {
                     return;
                 }
             }
         });
     }
-    Ok(outcomes)
+    outcomes
 }
 
 fn sweep(args: &Args) -> anyhow::Result<ExitCode> {
@@ -187,10 +203,18 @@ fn sweep(args: &Args) -> anyhow::Result<ExitCode> {
     let mut simulated = Duration::ZERO;
     // By mark: how often, and in how many runs.
     let mut marks: BTreeMap<&'static str, (u64, u64)> = BTreeMap::new();
-    for (seed, outcome) in outcomes(args)? {
+    let mut meetings = Meetings::default();
+    // Settings that only some seeds refuse must not end a sweep after hours.
+    for seed in (args.from..=u64::MAX).take(args.seeds.unwrap_or(SEEDS).min(1000) as usize) {
+        args.options(seed)?;
+    }
+    for attempt in outcomes(args) {
+        let (options, outcome) = attempt?;
+        let seed = options.seed;
         ran += 1;
         match outcome {
             Ok(outcome) => {
+                meetings.count(&options, &outcome.marks);
                 operations += outcome.operations;
                 simulated += outcome.simulated;
                 for (mark, count) in &outcome.marks {
@@ -215,6 +239,8 @@ fn sweep(args: &Args) -> anyhow::Result<ExitCode> {
     for (mark, (times, runs)) in &marks {
         println!("    {times:>9} in {runs:>4} runs  {mark}");
     }
+    print!("{meetings}");
+    let unmet = meetings.check().inspect_err(|why| println!("sim: {why}"));
     if !failed.is_empty() {
         println!("failing seeds: {failed:?}");
     }
@@ -228,7 +254,17 @@ fn sweep(args: &Args) -> anyhow::Result<ExitCode> {
         operations as f64 / minutes.max(1e-9),
         operations as f64 / (cpu_seconds() / 60.0).max(1e-9),
     );
-    Ok(if failed.is_empty() && ran > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let wanted = args.seeds.unwrap_or(ran);
+    if ran < wanted {
+        println!("sim: INCOMPLETE: --minutes ended the sweep after {ran} of {wanted} seeds");
+    }
+    Ok(if !failed.is_empty() || unmet.is_err() {
+        ExitCode::FAILURE
+    } else if ran < wanted || ran == 0 {
+        ExitCode::from(INCOMPLETE)
+    } else {
+        ExitCode::SUCCESS
+    })
 }
 
 /// What this process has used, by `/proc/self/stat` in ticks of 10 ms; infinite where there is

@@ -104,6 +104,7 @@ impl Blocks {
         self.history.borrow_mut().count();
         result.map_err(|error| format!("blocks {first} to {}: {error}", first + count - 1))?;
         self.writes[first as usize..(first + count) as usize].fill(self.latest);
+        nacre_types::reached("work: an image written");
         Ok(())
     }
 
