@@ -35,8 +35,8 @@ pub(crate) fn rng(options: &Options, purpose: &str) -> Rng {
     Rng::new(options.seed ^ fnv1a64(purpose.as_bytes()))
 }
 
-/// Draws the modes, and a cluster and load that suit them. The faults and the kinds of work stay
-/// those of the seed. A run is longer than an ordinary one, so its clients think longer.
+/// Draws the modes, and a cluster and load that suit them. The faults and the kinds of work are
+/// those of the seed. A sweep needs many seeds more than busy ones, so the clients think longer.
 pub(crate) fn draw(mut options: Options) -> Options {
     let mut modes = rng(&options, "modes");
     if options.combined {
@@ -53,6 +53,14 @@ pub(crate) fn draw(mut options: Options) -> Options {
     let mut rng = rng(&options, "shape");
     let shapes = [(3, 3, 3), (3, 4, 3), (3, 5, 3), (3, 6, 3), (5, 5, 3), (1, 4, 3), (3, 3, 2)];
     let &(mons, osds, size) = rng.pick(&shapes).expect("the list is not empty");
+
+    // These cost the most and do not follow `think`, so they come a third as often as elsewhere.
+    let mut keep = |is_drawn: bool| rng.chance(1, 3) && is_drawn;
+    options.faults.hostile = keep(options.faults.hostile);
+    options.work.lifecycle = keep(options.work.lifecycle);
+    options.work.quotas = keep(options.work.quotas);
+    options.work.subvolumes = keep(options.work.subvolumes);
+
     Options {
         mons,
         osds,
@@ -61,8 +69,8 @@ pub(crate) fn draw(mut options: Options) -> Options {
         pg_num: rng.range(2, 7) as u32,
         clients: options.clients.min(2),
         tasks: options.tasks.min(2),
-        think: Duration::from_millis(rng.range(100, 400)),
-        safety: Duration::from_secs(90),
+        think: Duration::from_millis(rng.range(150, 600)),
+        safety: Duration::from_secs(if options.growth { 75 } else { 60 }),
         fault_interval: Duration::from_millis(rng.range(1500, 6000)),
         work: Work { registers: true, ..options.work },
         ..options

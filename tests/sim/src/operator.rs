@@ -45,6 +45,21 @@ impl Operator {
     }
 }
 
+/// What the PGs say of their unfound objects, for the report of a failure.
+pub(crate) fn unfound(cluster: &mut SimCluster) -> String {
+    let list = async |handle: Cluster| {
+        let mut text = String::new();
+        for pg in pgs(&handle).await {
+            let unfound = ask(&handle, pg, "list_unfound", "{}").await;
+            if unfound["num_unfound"].as_u64() > Some(0) {
+                text += &format!("; {unfound}");
+            }
+        }
+        Ok(text)
+    };
+    crate::run::admin(cluster, 4 * LOOK, "listing unfound objects", list).unwrap_or_default()
+}
+
 async fn pgs(handle: &Cluster) -> Vec<PgId> {
     let page = handle.ask(&Ls::default()).await.unwrap_or_default();
     page.pg_stats.into_iter().map(|pg| pg.pgid.0).collect()

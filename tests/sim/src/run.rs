@@ -317,7 +317,7 @@ fn liveness(cluster: &mut SimCluster) -> Result<(), String> {
         healthy = heal(cluster);
     }
     operator.end(cluster);
-    healthy
+    healthy.map_err(|why| format!("{why}{}", crate::operator::unfound(cluster)))
 }
 
 /// Empties the bucket if the cluster's health has that warning: old versions and open uploads can

@@ -23,10 +23,10 @@ const PROBE_LIMIT: Duration = Duration::from_secs(15);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 pub(super) async fn run(mut turn: Turn) -> Checked {
-    turn.pause(500, 40_000).await;
+    turn.pause(500, 30_000).await;
     while turn.is_on() {
         lose_a_disk(&mut turn).await.map_err(|why| format!("dead disk: {why}"))?;
-        turn.pause(500, 40_000).await;
+        turn.pause(500, 30_000).await;
     }
     Ok(())
 }

@@ -41,7 +41,7 @@ struct Store {
 }
 
 pub(super) async fn run(mut turn: Turn) -> Checked {
-    turn.pause(500, 20_000).await;
+    turn.pause(500, 15_000).await;
     while turn.is_on() {
         restore_a_host(&mut turn).await.map_err(|why| format!("restores: {why}"))?;
         turn.pause(500, 15_000).await;

@@ -96,7 +96,10 @@ pub(super) fn spawn(cluster: &mut SimCluster, shift: &Shift) {
     }
     if options.erasure {
         shift.begin(cluster, 0, |worker| crate::erasure::change_profiles(worker, options.clone()));
-        (0..options.clients).for_each(|at| shift.begin(cluster, at, crate::workload::ranges::run));
+        let pause_ms = if options.is_combined() { options.think.as_millis() as u64 } else { 60 };
+        for client in 0..options.clients {
+            shift.begin(cluster, client, |worker| crate::workload::ranges::run(worker, pause_ms));
+        }
     }
     spawn_more(cluster, shift);
     cluster.mounts().for_each(|mount| spawn_files(cluster, shift, mount));

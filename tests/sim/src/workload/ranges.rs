@@ -23,7 +23,8 @@ struct Ranges {
     newest: u64,
 }
 
-pub async fn run(worker: Worker) {
+/// Most pauses between its steps are up to `pause_ms` long.
+pub async fn run(worker: Worker, pause_ms: u64) {
     let Ok(pool) = worker.pool(None).await else { return };
     let (head, snapshots) = Default::default();
     let mut task = Ranges { worker, pool, head, snapshots, heir: None, newest: 0 };
@@ -37,7 +38,7 @@ pub async fn run(worker: Worker) {
             // The request may have taken effect, so the model is of no more use.
             Err(_) => return,
         }
-        let most = if task.worker.rng.chance(1, 30) { 2000 } else { 60 };
+        let most = if task.worker.rng.chance(1, 30) { 2000 } else { pause_ms };
         task.worker.clock.sleep(Duration::from_millis(task.worker.rng.below(most))).await;
     }
 }
