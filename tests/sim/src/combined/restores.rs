@@ -11,11 +11,10 @@ use super::turn::{Checked, Turn};
 use crate::cluster::{SimCluster, Snapshot};
 use crate::network::{NodeId, mon_name};
 use crate::world::Node as _;
-use nacre_history::{Report, attached};
+use nacre_history::Report;
 use nacre_store::testing::Flaky;
 use nacre_types::{Epoch, OsdId, Rng};
-use nacre_wire::Packet;
-use nacre_wire::messages::Maps;
+use prost::Message as _;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -101,10 +100,10 @@ fn identify(cluster: &mut SimCluster, host: usize) -> Option<Identity> {
     for node in cluster.hosts().get(host).filter(|nodes| !nodes.is_empty())? {
         let process = &mut cluster.world.nodes.get_mut(node)?.node;
         if let Some(osd) = process.machine() {
-            let report = osd.with_report(Packet::new(Epoch::ZERO, Maps::default()));
+            let report = Report::decode(osd.encoded_report().as_slice()).expect("its own report");
             let store = Store {
                 uuid: osd.config().uuid.clone(),
-                mark: attached::<Report>(&report.data)?.mark?.number,
+                mark: report.mark?.number,
                 has_pgs: osd.pgs().any(|pg| pg.members.is_acting(pg.me)),
             };
             identity.osds.insert(osd.config().id, store);
