@@ -270,7 +270,9 @@ impl<S: ObjectStore> Osd<S> {
         for id in self.pgs.keys().copied().collect::<Vec<_>>() {
             self.with_pg(now, out, id, |pg, ctx| pg.stand_down(ctx));
         }
-        if matches!(self.core.phase, Phase::Up | Phase::Booting) {
+        // A snapshot can be from before the first boot of an instance that the osdmap still shows
+        // up. Under that number, the OSD would count as up since then, and vouch for what it lacks.
+        if matches!(self.core.phase, Phase::Starting | Phase::Booting | Phase::Up) {
             // Each restore of one snapshot draws the same random number.
             let unique = self.core.history.record.mark ^ now.0;
             self.core.config.instance = self.core.rng.next_u64() ^ unique;
