@@ -13,7 +13,7 @@ use crate::nodes::{ClientNode, HostileNode, MonDisk, MonNode, OsdDisk, OsdNode, 
 use crate::options::Options;
 use crate::script::{self, Script};
 use crate::trace::Trace;
-use crate::world::{World, entity, mds_address, osd_address};
+use crate::world::{Node as _, World, entity, mds_address, osd_address};
 use nacre_client::{Beacons, ClientConfig, ClientEvent, Cluster};
 use nacre_maps::{MonMap, OsdMap};
 use nacre_mon::{Bootstrap, Mon, MonConfig};
@@ -493,6 +493,13 @@ impl SimCluster {
                 })
         };
         map.pgs().all(clean)
+    }
+
+    /// The PGs in which a scrub has found errors. Simulated OSDs do not repair them on their own.
+    pub(crate) fn inconsistent_pgs(&self) -> BTreeSet<PgId> {
+        let osds = self.world.nodes.values().filter_map(|slot| slot.node.machine());
+        let primaries = osds.flat_map(|osd| osd.pgs()).filter(|pg| pg.is_primary());
+        primaries.filter(|pg| pg.info.history.scrub_errors > 0).map(|pg| pg.id).collect()
     }
 
     /// Whether the OSD's process runs, whatever the osdmap says.

@@ -216,6 +216,7 @@ impl Growth<'_> {
     fn replace_disk(&mut self) -> Checked {
         self.pause_faults()?;
         self.wait("one replica per host", Self::is_spread)?;
+        self.repair()?;
         let osd = self.rng.below(self.cluster.osds.len() as u64) as usize;
         let osd = self.cluster.budget.spoilt_osd.unwrap_or(osd);
         let id = OsdId(osd as u32);
@@ -247,6 +248,17 @@ impl Growth<'_> {
         }
         self.resume_faults();
         Ok(())
+    }
+
+    /// A disk of a PG with scrub errors cannot be replaced, because it may have the good copy.
+    fn repair(&mut self) -> Checked {
+        for pg in self.cluster.inconsistent_pgs() {
+            self.cluster
+                .as_admin(async move |handle| drop(handle.pg_admin(pg, "repair", "{}").await));
+        }
+        self.wait("the repair of scrub errors", |growth| {
+            Ok(growth.cluster.inconsistent_pgs().is_empty() && growth.is_spread()?)
+        })
     }
 
     /// Fails at once if more monitors vote.

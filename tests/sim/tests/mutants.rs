@@ -242,3 +242,18 @@ fn catch_share(share: &str) -> Result<(), String> {
     }
     if missed.is_empty() { Ok(()) } else { Err(format!("no checker caught {}", missed.join(", "))) }
 }
+
+#[test]
+fn the_checkers_of_each_mode_bite_in_combined_runs() -> Result<(), String> {
+    let settings = ["combined=1".to_string()];
+    for bug in [Mutant::CutIgnored, Mutant::RestoredOsdTrusted, Mutant::ParityWrong] {
+        let caught = (1..=SEEDS).any(|seed| {
+            trial(bug, seed, &settings, false).caught.is_some()
+                && control(bug, seed, &settings, false).caught.is_none()
+        });
+        if !caught {
+            return Err(format!("no checker caught {}", bug.name()));
+        }
+    }
+    Ok(())
+}

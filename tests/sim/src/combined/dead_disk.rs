@@ -43,7 +43,10 @@ async fn lose_a_disk(turn: &mut Turn) -> Checked {
     let id = OsdId(at as u32);
     let is_ready = move |cluster: &mut SimCluster| {
         let has_booted = cluster.newest_map().is_some_and(|map| map.is_up(id));
-        cluster.budget.allowed.dead_disks && cluster.osd_is_up(at) && has_booted
+        // The monitors do not know which copy a scrub has found bad. They rightly refuse to give up
+        // a disk of that PG, and a repair needs all of them.
+        let is_dispensable = cluster.inconsistent_pgs().is_empty();
+        cluster.budget.allowed.dead_disks && cluster.osd_is_up(at) && has_booted && is_dispensable
     };
     if !turn.claim_loss(host, is_ready).await {
         turn.end_verdict().await;

@@ -11,6 +11,7 @@ use super::turn::{Checked, Turn};
 use crate::cluster::{SimCluster, Snapshot};
 use crate::network::{NodeId, mon_name};
 use crate::world::Node as _;
+use nacre_admin::mon::QuorumStatus;
 use nacre_history::Report;
 use nacre_store::testing::Flaky;
 use nacre_types::{Epoch, OsdId, Rng};
@@ -60,8 +61,23 @@ async fn restore_a_host(turn: &mut Turn) -> Checked {
         }
         turn.pause(500, 1_000).await;
     }
+
+    // A monitor that the nemesis has replaced is a learner at first, and both others are needed.
+    let mut monmap_epoch = None;
+    if then.raft_id.is_some() && turn.options.faults.mons {
+        match turn.ask(QuorumStatus {}).await {
+            Ok(quorum) if quorum.learners.is_empty() => monmap_epoch = Some(quorum.monmap.epoch),
+            _ => return Ok(()),
+        }
+    }
     let expected = then.clone();
-    if !turn.claim_loss(host, move |cluster| is_noticeable(cluster, host, &expected)).await {
+    let is_ready = move |cluster: &mut SimCluster| {
+        let mons = cluster.world.nodes.values_mut().filter_map(|slot| slot.node.mon());
+        let newest = mons.map(|node| node.mon().monmap().epoch.0).max();
+        (monmap_epoch.is_none() || monmap_epoch == newest)
+            && is_noticeable(cluster, host, &expected)
+    };
+    if !turn.claim_loss(host, is_ready).await {
         return Ok(());
     }
 
