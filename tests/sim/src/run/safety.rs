@@ -6,6 +6,7 @@ use crate::cluster::SimCluster;
 use crate::combined::{self, Budget};
 use crate::nemesis::Nemesis;
 use crate::nemesis::files::FileTrouble;
+use crate::operator::Operator;
 use crate::options::Mode;
 use crate::script::Script;
 use crate::upgrade::Upgrade;
@@ -33,6 +34,7 @@ pub(super) fn run(cluster: &mut SimCluster, history: &Shared) -> Result<(), Stri
         modes: combined::begin(cluster, until),
         steps: 0,
         is_healed: false,
+        operator: None,
     };
     if options.growth {
         crate::growth::run_beside(cluster, &mut safety, combined::rng(&options, "growth"))?;
@@ -45,6 +47,7 @@ pub(super) fn run(cluster: &mut SimCluster, history: &Shared) -> Result<(), Stri
         }
         safety.step(cluster)?;
     }
+    safety.operator.into_iter().for_each(|operator| operator.end(cluster));
     cluster.world.failure.clone().map_or(Ok(()), Err)
 }
 
@@ -58,6 +61,9 @@ pub(crate) struct Safety {
     modes: Vec<Script>,
     steps: u32,
     is_healed: bool,
+    /// In a combined run, the modes go on after the healing. A dead disk cannot be replaced while
+    /// an object waits for a write that only it had, although no client has seen that write.
+    operator: Option<Operator>,
 }
 
 impl Safety {
@@ -110,6 +116,8 @@ impl Safety {
             trouble.heal(cluster);
         }
         self.upgrade.iter_mut().for_each(|upgrade| upgrade.install_everywhere(cluster));
-        self.nemesis.heal(cluster)
+        self.nemesis.heal(cluster)?;
+        self.operator = cluster.world.options.is_combined().then(|| Operator::begin(cluster));
+        Ok(())
     }
 }
