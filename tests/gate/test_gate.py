@@ -24,7 +24,11 @@ suite.first.run = 'echo first >>"$OUT/ran"; grep -q right product'
 suite.second.run = '''
 echo second >>"$OUT/ran"
 [ -z "${NACRE_BIN:-}" ]
-if [ -e "$OUT/hang" ]; then trap 'touch "$OUT/cleaned"' EXIT; touch "$OUT/hangs"; sleep 100; fi
+if [ -e "$OUT/hang" ]; then
+    trap 'touch "$OUT/cleaned"' EXIT
+    # Like a suite's script, a child is running when the signal comes.
+    /usr/bin/python3 -c "import time; open('$OUT/hangs', 'w'); time.sleep(100)"
+fi
 . "$OUT/also"'''
 suite.second.may_skip = ["known"]
 suite.third = { run = 'echo third >>"$OUT/ran"', needs = ["tool"], lane = "alone", pure = true }
