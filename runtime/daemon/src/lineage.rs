@@ -115,9 +115,13 @@ impl Lineage {
 
     /// Records an instance before it asks to boot.
     pub fn record_start(&mut self, instance: u64) -> anyhow::Result<()> {
-        self.started.get_or_insert(instance);
+        let started = *self.started.get_or_insert(instance);
         let Some(boots) = &mut self.boots else { return Ok(()) };
-        boots.instances.push(instance);
+
+        // The disk's heartbeat has only the instance that this process started as. If another one
+        // came last here, the next mount would take the disk's owner for outdated and not check it.
+        let place = boots.instances.iter().position(|own| *own == started);
+        boots.instances.insert(place.unwrap_or(boots.instances.len()), instance);
         self.save()
     }
 
@@ -137,5 +141,21 @@ impl Lineage {
 
     fn save(&self) -> anyhow::Result<()> {
         Ok(replace_file(&self.path, &serde_json::to_string(&self.boots)?)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_instance_in_the_heartbeat_stays_last_when_a_restored_osd_takes_another() {
+        let dir = tempfile::tempdir().unwrap();
+        Lineage::load(dir.path()).unwrap().record_boot(7, 1).unwrap();
+
+        let mut lineage = Lineage::load(dir.path()).unwrap();
+        lineage.record_start(2).unwrap();
+        lineage.record_start(3).unwrap();
+        assert_eq!(Lineage::load(dir.path()).unwrap().instances(), [1, 3, 2]);
     }
 }
