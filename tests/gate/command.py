@@ -12,7 +12,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 import record
-from catalog import CACHE, ROOT, BadInput, Catalog, Lane, Step, load
+from catalog import CACHE, ROOT, TARGET, BadInput, Catalog, Lane, Step, load
 from machine import Machine, Run, log_of, say
 from record import RECORD, Outcome, Result
 from sources import Sources
@@ -171,7 +171,8 @@ def release(catalog: Catalog, options: argparse.Namespace) -> bool:
                        f" {', '.join(gate.sources.uncommitted[:5])}, or use './x suites'")
     environment = {name: value for name, value in os.environ.items()
                    if not name.startswith(NARROWING)}
-    machine = Machine(catalog, environment)
+    # A build in another checkout would replace the programs under test in the usual directory.
+    machine = Machine(catalog, environment | {"CARGO_TARGET_DIR": f"{TARGET}-gate"})
     gate.adopt_copies()
 
     if options.again is None:

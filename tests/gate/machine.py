@@ -21,6 +21,8 @@ from record import Outcome
 LOGS = TARGET / "suites"
 # How long a step that is ended has to stop its clusters and to unmount.
 CLEANUP_SECONDS = 60
+# A build or an installation that takes longer hangs, and would block both lanes.
+NEED_MINUTES = 150
 # The statuses of `timeout` at its limit, and if it had to kill.
 TIMED_OUT = (124, -signal.SIGKILL)
 # How our scripts, `./x test`, `uniq -c` and Python's `unittest -v` report a skipped test.
@@ -73,9 +75,9 @@ class Machine:
 
     def __init__(self, catalog: Catalog, environment: Environment) -> None:
         self.catalog = catalog
-        self.environment = environment | {
-            "AWS_EC2_METADATA_DISABLED": "true", "CARGO_TARGET_DIR": str(TARGET),
-            "PYTHONDONTWRITEBYTECODE": "1", "TOOLS": str(CACHE / "tools"),
+        self.environment = {"CARGO_TARGET_DIR": str(TARGET)} | environment | {
+            "AWS_EC2_METADATA_DISABLED": "true", "PYTHONDONTWRITEBYTECODE": "1",
+            "LOGS": str(LOGS), "TOOLS": str(CACHE / "tools"),
             "PATH": f"{environment['PATH']}:/usr/sbin:/sbin"}
         # By need: why it could not be had, or nothing if it is there.
         self.provided: dict[str, str] = {}
@@ -90,7 +92,8 @@ class Machine:
             say("waiting for another run of the suites on this machine to end")
             fcntl.flock(self.lock, fcntl.LOCK_EX)
 
-    def _shell(self, command: str, log: Path, environment: Environment, minutes: int = 0) -> int:
+    def _shell(self, command: str, log: Path, environment: Environment,
+               minutes: int = NEED_MINUTES) -> int:
         """Run a command in its own process group, which ends when this process dies.
 
         `timeout` gets SIGTERM at our death, and passes it to the group. It keeps the lock until

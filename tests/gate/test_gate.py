@@ -204,6 +204,12 @@ class InRepository(unittest.TestCase):
         self.gate(1, "passed +second(.|\n)*does not pass", "second")
         self.assertEqual(self.ran(), ["second"])
 
+    def test_the_gate_builds_apart_from_other_checkouts(self):
+        self.environment["CARGO_TARGET_DIR"] = str(self.out / "target")
+        (self.out / "also").write_text('[ "$CARGO_TARGET_DIR" != "$OUT/target" ]')
+        self.gate(0, "passes the gate")
+        self.gate(1, "failed +second", command="suites")
+
     def test_bad_input_gets_an_error_before_anything_runs(self):
         self.gate(2, "no suite is called 'odd'", "first", "odd")
         self.gate(1, "passed +first", "first")
