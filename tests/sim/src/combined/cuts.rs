@@ -162,7 +162,8 @@ async fn judge(turn: &Turn, cut: &Cut, hosts: Vec<Vec<NodeId>>) -> Checked {
             Some((osds, count)) if is_last => {
                 let (graph, served) = (&cut.graph, served.len());
                 let what = format!(
-                    "{served} PGs serve on {up:?}, not {count} on {osds:?}, {limit:?} after {graph:?}"
+                    "{served} PGs serve on {up:?}, not {count} on {osds:?}, {limit:?} \
+                     after {graph:?}"
                 );
                 return Err(turn.stuck(what).await);
             }
