@@ -28,6 +28,7 @@ const FIRST_OSDS: usize = 3;
 const STEP: Duration = Duration::from_millis(200);
 /// In a combined run, the administrator changes nothing for this long at three and at five hosts.
 const REST: Duration = Duration::from_secs(8);
+const SURVEY_MAX: Duration = Duration::from_secs(30);
 const STAGE_TIMEOUT: Duration = Duration::from_secs(300);
 
 type Checked<T = ()> = Result<T, String>;
@@ -108,6 +109,9 @@ impl Growth<'_> {
         self.add_host()?;
         self.wait("one replica per host", Self::is_spread)?;
         self.check_voters(3)?;
+        if self.beside.as_ref().is_some_and(|safety| !safety.is_healed()) {
+            self.cluster.world.mark("growth: spread over three hosts under faults");
+        }
         self.check_refusals()?;
         self.rest()?;
 
@@ -165,7 +169,6 @@ impl Growth<'_> {
         self.cluster.add_osd(osd, &uuid);
         self.hosts += 1;
         self.cluster.mons = self.hosts;
-        self.cluster.world.mark("growth: a host added");
         Ok(())
     }
 
@@ -203,6 +206,10 @@ impl Growth<'_> {
         self.wait("one replica per host", Self::is_spread)?;
         let drain = HostDrain { names: vec!["h2".into()], allow_shared_hosts: false };
         self.expect_refusal(drain, "needs 3 hosts")?;
+        if self.beside.is_some() {
+            // The balancer may have begun a move meanwhile, and the PG then acts on another OSD.
+            self.wait("one replica per host", Self::is_spread)?;
+        }
         let map = self.map()?;
         let members = map.pg_members(map.pgs().next().ok_or("no PG")?);
         members.iter().for_each(|osd| self.cluster.crash_osd(osd.0 as usize, true));
@@ -312,8 +319,13 @@ impl Growth<'_> {
     }
 
     fn expect_refusal<C: Command + Clone>(&mut self, command: C, reason: &str) -> Checked {
+        // A survey of shards that cannot end while the OSDs are down is a reason too.
+        let survey_ends_by = self.cluster.world.now + SURVEY_MAX;
         self.wait(reason, |growth| match growth.ask(command.clone())? {
             Ok(_) => Err(format!("'{}' was not refused with '{reason}'", C::WORDS)),
+            Err(error) if error.message.contains("is still locating its shards") => {
+                Ok(growth.cluster.world.now >= survey_ends_by)
+            }
             Err(error) => Ok(error.message.contains(reason)),
         })
     }

@@ -496,6 +496,10 @@ impl Options {
         for limit in self.limits() {
             self = (limit.apply)(self);
         }
+        self.survivable()
+    }
+
+    fn survivable(mut self) -> Options {
         let spoils = self.faults.spoils();
         if spoils {
             self.faults.replace = false;

@@ -154,8 +154,9 @@ pub struct World<N> {
     pub chatter: Chatter,
     pub releases: Releases,
     pub following: Following,
-    /// OSDs that were restored with their memory, each with the newest epoch at that time.
-    pub(crate) resumed: BTreeMap<OsdId, Epoch>,
+    /// OSDs that were restored with their memory, each with the instance that came back and the
+    /// newest epoch at that time.
+    pub(crate) resumed: BTreeMap<OsdId, (u64, Epoch)>,
     /// In the drill of restores, two histories use the same versions and epochs. It has a checker
     /// of its own.
     may_fork: bool,

@@ -6,7 +6,7 @@
 use super::SimCluster;
 use crate::network::NodeId;
 use crate::nodes::{MonDisk, OsdDisk, SimNode};
-use nacre_types::OsdId;
+use crate::world::Node as _;
 
 enum Contents {
     Mon(usize, MonDisk),
@@ -18,6 +18,8 @@ enum Contents {
 pub struct Snapshot {
     node: NodeId,
     contents: Contents,
+    /// The monitors in its credential file, which is restored with it.
+    mons: Option<Vec<usize>>,
 }
 
 impl SimCluster {
@@ -44,12 +46,13 @@ impl SimCluster {
             _ => return None,
         };
         self.world.trace.note(self.world.now, format_args!("{node} has a snapshot taken"));
-        Some(Snapshot { node, contents })
+        Some(Snapshot { node, contents, mons: self.world.following.list(node) })
     }
 
     /// Replaces a daemon with its snapshot, and starts or resumes that.
-    pub fn restore(&mut self, Snapshot { node, contents }: Snapshot) {
+    pub fn restore(&mut self, Snapshot { node, contents, mons }: Snapshot) {
         self.world.kill(node, false);
+        self.world.following.restore_list(node, mons);
         self.world.trace.note(self.world.now, format_args!("{node} is restored"));
         match contents {
             Contents::Mon(at, disk) => {
@@ -64,8 +67,9 @@ impl SimCluster {
                 self.mon_disks.retain(|&at, _| node != NodeId::Mon(at));
                 self.osd_disks.retain(|&at, _| node != NodeId::Osd(at));
                 self.world.mark("fault: restored with memory");
-                if let (NodeId::Osd(at), Some(map)) = (node, self.newest_map()) {
-                    self.world.resumed.insert(OsdId(at as u32), map.epoch());
+                if let (Some(osd), Some(map)) = (process.machine(), self.newest_map()) {
+                    let config = osd.config();
+                    self.world.resumed.insert(config.id, (config.instance, map.epoch()));
                 }
                 self.world.resume(node, process, run);
             }

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+pub(super) const JUDGED: &str = "judged: the PGs that serve during a cut";
 /// Longer than the heartbeat grace. Only a cut that lasts this long counts as one.
 const CUT_MIN: Duration = Duration::from_secs(6);
 const PROBE_LIMIT: Duration = Duration::from_secs(5);
@@ -128,7 +129,14 @@ impl Cut {
 
 /// Within the promised time, no other set of hosts may be better than the one that serves.
 async fn judge(turn: &Turn, cut: &Cut, hosts: Vec<Vec<NodeId>>) -> Checked {
-    let limit = if cut.is_one_link { RESUME } else { RESUME_AT_LAST };
+    let mons = turn.control.with(|cluster| cluster.mons).await;
+    let limit = match (cut.is_one_link, mons) {
+        // The link can take an OSD's only monitor with it. Its session ends after 3 s, it is marked
+        // down after 9 s of silence, and its read lease then runs for 3.2 s: just over `RESUME`.
+        (true, 1) => RESUME + PROBE_LIMIT,
+        (true, _) => RESUME,
+        (false, _) => RESUME_AT_LAST,
+    };
     let deadline = turn.control.now() + limit;
     let sets = graph::connected_quorums(&hosts, &cut.graph);
     let before = turn.map().await.ok_or("no monitor runs")?;
@@ -156,7 +164,7 @@ async fn judge(turn: &Turn, cut: &Cut, hosts: Vec<Vec<NodeId>>) -> Checked {
         });
         match better {
             None => {
-                turn.mark("judged: the PGs that serve during a cut").await;
+                turn.mark(JUDGED).await;
                 return Ok(());
             }
             Some((osds, count)) if is_last => {

@@ -7,6 +7,7 @@
 use super::turn::{Checked, Turn};
 use crate::cluster::SimCluster;
 use crate::network::NodeId;
+use crate::options::Options;
 use crate::partitions::graph::Oracle;
 use nacre_admin::growth::OsdReplace;
 use nacre_admin::status::Health;
@@ -14,6 +15,7 @@ use nacre_admin::{Command, config, osd};
 use nacre_types::OsdId;
 use std::time::Duration;
 
+pub(super) const JUDGED: &str = "judged: the reaction to a dead disk";
 /// It applies to every OSD that is down meanwhile, so crashes and cuts move data too.
 const OUT_INTERVAL: &str = "mon_osd_down_out_interval";
 const OUT_AFTER_SECONDS: u32 = 10;
@@ -31,12 +33,14 @@ pub(super) async fn run(mut turn: Turn) -> Checked {
     Ok(())
 }
 
+/// Other administrators can leave too few OSDs in, or a rack that is down as a whole. The monitors
+/// then rightly mark nothing out.
+pub(super) fn can_judge(options: &Options) -> bool {
+    !(options.faults.reweight || options.faults.crush || options.faults.gone)
+}
+
 async fn lose_a_disk(turn: &mut Turn) -> Checked {
-    // Other administrators can leave too few OSDs in, or a rack that is down as a whole. The
-    // monitors then rightly mark nothing out.
-    let faults = turn.options.faults;
-    let can_judge = !(faults.reweight || faults.crush || faults.gone);
-    let is_judged = turn.rng.chance(1, 3) && can_judge && turn.begin_verdict().await;
+    let is_judged = turn.rng.chance(1, 3) && can_judge(&turn.options) && turn.begin_verdict().await;
 
     let number = turn.rng.next_u64() as usize;
     let (at, host) = turn.control.with(move |cluster| choose(cluster, number)).await;
@@ -99,7 +103,7 @@ async fn judge(turn: &Turn, id: OsdId) -> Checked {
     if let Some(pg) = oracle.served_by(&others).difference(&served).find(|pg| can_spare(pg.pool)) {
         return Err(turn.stuck(format!("{pg} takes no writes without {id}")).await);
     }
-    turn.mark("judged: the reaction to a dead disk").await;
+    turn.mark(JUDGED).await;
     Ok(())
 }
 

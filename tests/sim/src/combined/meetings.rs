@@ -1,7 +1,9 @@
 //! Counts the runs of a sweep in which a mode met another mode, a workload or another fault.
 //!
-//! Being drawn is not enough. Each side must have left a mark that shows that it has acted.
+//! Being drawn is not enough. Each side must have left a mark that shows that it has acted,
+//! at any time of the run. Marks that begin with `met: a loss` count the overlaps in time.
 
+use super::{cuts, dead_disk};
 use crate::options::{Mode, Options};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -69,7 +71,7 @@ fn evidence(mode: Mode) -> &'static [&'static str] {
         Mode::Partitions => &["fault: hosts cut"],
         Mode::DeadDisk => &["fault: a dead disk"],
         Mode::Erasure => &["erasure: recoded", "erasure: large write"],
-        Mode::Growth => &["growth: a host added"],
+        Mode::Growth => &["growth: spread over three hosts under faults"],
     }
 }
 
@@ -82,6 +84,8 @@ pub struct Meetings {
     runs: u64,
     /// The modes that any run has drawn.
     drawn: BTreeSet<Mode>,
+    /// The verdicts that any run could have reached, by their marks, each with whether one has.
+    verdicts: BTreeMap<&'static str, bool>,
     /// By mode and row: the runs in which both acted.
     met: BTreeMap<(Mode, &'static str), u64>,
 }
@@ -94,6 +98,14 @@ impl Meetings {
         }
         self.runs += 1;
         self.drawn.extend(options.modes());
+        for (is_possible, verdict) in [
+            (options.partitions, cuts::JUDGED),
+            (options.dead_disk && dead_disk::can_judge(options), dead_disk::JUDGED),
+        ] {
+            if is_possible {
+                *self.verdicts.entry(verdict).or_default() |= marks.contains_key(verdict);
+            }
+        }
 
         let has_acted = |evidence: &[&str]| evidence.iter().any(|mark| marks.contains_key(mark));
         for mode in Mode::ALL.into_iter().filter(|&mode| has_acted(evidence(mode))) {
@@ -108,14 +120,19 @@ impl Meetings {
         self.met.get(&(mode, other)).copied().unwrap_or(0)
     }
 
-    /// Fails if two modes never met in a sweep that is long enough.
+    /// In a sweep that is long enough, fails if two modes never met or an oracle never judged.
     pub fn check(&self) -> Result<(), String> {
+        let runs = self.runs;
+        if runs < RUNS_MIN {
+            return Ok(());
+        }
         let mut pairs = self.drawn.iter().flat_map(|&a| self.drawn.iter().map(move |&b| (a, b)));
-        match pairs.find(|&(a, b)| a < b && self.of(a, b.name()) == 0) {
-            Some((a, b)) if self.runs >= RUNS_MIN => {
-                Err(format!("{} and {} never met in {} runs", a.name(), b.name(), self.runs))
-            }
-            _ => Ok(()),
+        if let Some((a, b)) = pairs.find(|&(a, b)| a < b && self.of(a, b.name()) == 0) {
+            return Err(format!("{} and {} never met in {runs} runs", a.name(), b.name()));
+        }
+        match self.verdicts.iter().find(|(_, is_reached)| !**is_reached) {
+            Some((verdict, _)) => Err(format!("none of {runs} runs has '{verdict}'")),
+            None => Ok(()),
         }
     }
 }

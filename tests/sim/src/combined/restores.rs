@@ -8,6 +8,7 @@
 //! product may lose writes or ask for a choice of history, which the drill `restores=1` judges.
 
 use super::turn::{Checked, Turn};
+use crate::checkers::shards::SimOsd;
 use crate::cluster::{SimCluster, Snapshot};
 use crate::network::{NodeId, mon_name};
 use crate::world::Node as _;
@@ -52,7 +53,9 @@ pub(super) async fn run(mut turn: Turn) -> Checked {
 async fn restore_a_host(turn: &mut Turn) -> Checked {
     let rng = RefCell::new(turn.rng.fork());
     let take = move |cluster: &mut SimCluster| take_snapshots(cluster, &mut rng.borrow_mut());
-    let Some((host, then, snapshots)) = turn.retry(turn.until, take).await else { return Ok(()) };
+    let Some((host, mut then, snapshots)) = turn.retry(turn.until, take).await else {
+        return Ok(());
+    };
 
     // Every PG gets writes that the snapshot lacks, whatever the workloads touch.
     for _ in 0..turn.rng.range(4, 10) {
@@ -81,6 +84,9 @@ async fn restore_a_host(turn: &mut Turn) -> Checked {
         return Ok(());
     }
 
+    for (&id, store) in &mut then.osds {
+        store.has_pgs |= turn.control.with(move |cluster| has_pgs(cluster, id)).await;
+    }
     let applied = turn.control.with(move |cluster| power_off(cluster, host)).await;
     // The short outages end before the OSDs are marked down.
     let outage_ms = *turn.rng.pick(&[200, 1_000, 4_000, 15_000]).expect("the list is not empty");
@@ -120,7 +126,7 @@ fn identify(cluster: &mut SimCluster, host: usize) -> Option<Identity> {
             let store = Store {
                 uuid: osd.config().uuid.clone(),
                 mark: report.mark?.number,
-                has_pgs: osd.pgs().any(|pg| pg.members.is_acting(pg.me)),
+                has_pgs: is_acting(osd),
             };
             identity.osds.insert(osd.config().id, store);
         } else {
@@ -130,6 +136,15 @@ fn identify(cluster: &mut SimCluster, host: usize) -> Option<Identity> {
         }
     }
     Some(identity)
+}
+
+fn is_acting(osd: &SimOsd) -> bool {
+    osd.pgs().any(|pg| pg.members.is_acting(pg.me))
+}
+
+fn has_pgs(cluster: &SimCluster, id: OsdId) -> bool {
+    let slot = cluster.world.nodes.get(&NodeId::Osd(id.0 as usize));
+    slot.and_then(|slot| slot.node.machine()).is_some_and(is_acting)
 }
 
 fn take_snapshots(

@@ -140,6 +140,13 @@ impl Options {
             "a single replica does not survive the loss of its disk",
             |options| Options { size: options.size.max(2), osds: options.osds.max(2), ..options },
         );
+        limit(
+            is_combined,
+            "a disk that spoils data needs a min_size of 2 and excludes replace and gone, and full \
+             has its own disk size and excludes subvolumes and mirrors. Name the faults that you \
+             want",
+            Options::survivable,
+        );
         limits
     }
 }

@@ -67,6 +67,11 @@ pub(crate) struct Safety {
 }
 
 impl Safety {
+    /// Whether the workloads and the faults have ended.
+    pub fn is_healed(&self) -> bool {
+        self.is_healed
+    }
+
     /// Lets at least that much time pass.
     pub fn run_for(&mut self, cluster: &mut SimCluster, duration: Duration) -> Result<(), String> {
         let end = cluster.world.now + duration;

@@ -21,6 +21,16 @@ impl Following {
         self.followers.remove(&node);
     }
 
+    /// The monitors that a node knows. `None` for the first ones.
+    pub(crate) fn list(&self, node: NodeId) -> Option<Vec<usize>> {
+        self.lists.get(&node).cloned()
+    }
+
+    pub(crate) fn restore_list(&mut self, node: NodeId, list: Option<Vec<usize>>) {
+        self.lists.remove(&node);
+        self.lists.extend(list.map(|list| (node, list)));
+    }
+
     /// Takes in a monitor's maps. Returns how its generation compares with the node's.
     pub(super) fn receive(&mut self, node: NodeId, maps: &Maps) -> Ordering {
         if !self.is_on {

@@ -14,7 +14,11 @@ impl<N: Node> World<N> {
     /// Whether a copy is in an interval that its OSD has brought back from a snapshot. It can then
     /// look active with an old log. The checkers of leases and replies show that it serves nobody.
     pub(crate) fn is_from_snapshot(&self, pg: &nacre_osd::pg::Pg) -> bool {
-        self.resumed.get(&pg.me).is_some_and(|&epoch| pg.interval() <= epoch)
+        let Some(&(instance, epoch)) = self.resumed.get(&pg.me) else { return false };
+        // An OSD gets a new instance when it notices its restore, and when it restarts.
+        let slot = self.nodes.get(&NodeId::Osd(pg.me.0 as usize));
+        let osd = slot.and_then(|slot| slot.node.machine());
+        osd.is_some_and(|osd| osd.config().instance == instance) && pg.interval() <= epoch
     }
 
     fn goes_to_hostile(&self, from: NodeId, to: &Address) -> bool {

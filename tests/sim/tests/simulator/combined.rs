@@ -51,6 +51,7 @@ fn a_setting_holds_or_is_refused_with_the_reason() {
         ("partitions=1 racks=1", "failure domain"),
         ("growth=1 erasure=1 faults=upmap", "second administrator"),
         ("growth=1 erasure=1 osds=5", "one host"),
+        ("restores=1 erasure=1 faults=rot,replace", "spoils data"),
         ("dead_disk=1 partitions=1 size=1", "single replica"),
     ] {
         let refusal = options(1, settings).expect_err(settings);
