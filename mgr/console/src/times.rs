@@ -38,7 +38,8 @@ pub fn count(text: &str, unit: Unit) -> Result<u64, String> {
     if ms % u128::from(unit.ms) != 0 {
         return Err(format!("it must be a whole number of {}", unit.plural));
     }
-    u64::try_from(ms / u128::from(unit.ms)).map_err(|_| "it is too long".into())
+    u64::try_from(ms / u128::from(unit.ms))
+        .map_err(|_| "it is too long: write a shorter time, such as 4h".into())
 }
 
 pub fn seconds(text: &str) -> Result<u64, String> {
