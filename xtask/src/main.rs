@@ -19,6 +19,7 @@ use tidy::root;
 const USAGE: &str = "\
 usage:
   cargo xtask sim [--seeds N] [--from S] [--minutes M]   runs N seeds from S on, for at most M minutes
+  cargo xtask sim ... [--threads N]                      uses only N CPUs
   cargo xtask sim --seed S [--trace | --hash | --marks] [--set KEY=VALUE]...   runs one seed
   cargo xtask sim --seed S --shrink [--minutes M]        takes away what a failing seed does not need
   cargo xtask sim --mutants [--mutant NAME] [--table]    bugs on purpose, and who catches each

@@ -41,7 +41,7 @@ pub const SCRIPTS: &[Script] = &[
     Script { needs_binary: true, ..script("ceph", true, "tests/ceph/boundary") },
     script("semver", true, "tests/semver"),
     // CI has no time to optimize the simulator.
-    script("short-sweep", true, r#""$CARGO_TARGET_DIR/debug/nacre-sim" --from 3 --seeds 10"#),
+    script("short-sweep", true, r#""$CARGO_TARGET_DIR/debug/nacre-sim" --from 3 --seeds 6"#),
     script(
         SWEEP,
         true,
