@@ -8,6 +8,17 @@ use std::process::Command;
 
 /// Encoded by hand, with golden bytes in `protocol/maps/src/encode/blocked.rs`.
 const BY_HAND: &str = "maps Blocked ";
+/// Types that are in another crate than in some release, as `CRATE TYPE` then and now.
+const MOVED: &[(&str, &str)] = &[
+    ("history Reach ", "extension Reach "),
+    ("osd Exchange ", "extension Exchange "),
+    ("osd Served ", "extension Served "),
+];
+
+fn at_present_place(field: String) -> String {
+    let moved = |(then, now): &(&str, &str)| Some(format!("{now}{}", field.strip_prefix(then)?));
+    MOVED.iter().find_map(moved).unwrap_or(field)
+}
 
 /// `CRATE TYPE FIELD ATTRIBUTE` for each field, of a commit or of the checkout.
 fn fields(commit: Option<&str>) -> Result<BTreeSet<String>> {
@@ -44,7 +55,8 @@ fn no_field_of_a_release_is_gone_or_changed() -> Result<()> {
     let now = fields(None)?;
     // The images and the blocklist of level 0 differ, and are migrated.
     for release in releases::listed().iter().filter(|release| release.level > 0) {
-        let then = fields(Some(release.commit))?;
+        let then =
+            BTreeSet::from_iter(fields(Some(release.commit))?.into_iter().map(at_present_place));
         assert!(then.len() > 500, "only {} fields were found", then.len());
         let gone: Vec<_> = then.difference(&now).filter(|one| !one.starts_with(BY_HAND)).collect();
         assert!(gone.is_empty(), "changed since {}: {gone:#?}", release.commit);
