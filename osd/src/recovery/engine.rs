@@ -673,6 +673,7 @@ impl Pg {
         let idle = |object: &&ObjectId| {
             !self.recovery.active.contains_key(*object)
                 && !self.recovery.unfound.contains(*object)
+                && !self.recovery.resting.contains(&object.head())
                 && !self.older_is_active(object)
                 && !self.recovery.active.keys().any(|other| are_siblings(object, other))
                 && is_wanted(object)

@@ -104,6 +104,7 @@ impl Pg {
         if ctx.now >= self.recovery.next_tick {
             self.recovery.next_tick = ctx.now + ctx.config.tunables.resend_interval;
             self.transfers.release_overdue(ctx.now, ctx.config.tunables.resend_interval);
+            self.recovery.resting.clear();
             self.restart_stalled(ctx);
             if self.is_primary() && self.is_active() {
                 self.look_for_unfound(ctx);

@@ -42,7 +42,12 @@ impl Pg {
         {
             return;
         }
-        self.recovery.ways_given.insert(head, given + 1);
+        if given >= WAYS_GIVEN_MAX {
+            // The write may still have to wait, such as for a rate limit. If the push began again at
+            // once, that write would cancel it again, and the two would take turns without end.
+            self.recovery.resting.insert(head.clone());
+        }
+        self.recovery.ways_given.insert(head, given.saturating_add(1));
         for pushed in self
             .recovery
             .active

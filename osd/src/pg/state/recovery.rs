@@ -32,6 +32,9 @@ pub struct Recovery {
     pub draining: Option<ObjectId>,
     /// Heads that have started over for the sake of writes, and how often.
     pub ways_given: BTreeMap<ObjectId, u32>,
+    /// Heads that have started over more often than is allowed where there is room. Background
+    /// recovery leaves them alone until the next tick.
+    pub resting: BTreeSet<ObjectId>,
     /// By hash: the head of the family that is pushed before its siblings.
     pub next_siblings: BTreeMap<u32, ObjectId>,
     /// Objects that are pushed at once, because clients wait for their clones.

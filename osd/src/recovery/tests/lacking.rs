@@ -219,11 +219,13 @@ fn writes_do_not_wait_for_an_object_on_its_way() {
     c.assert_copies_agree();
 }
 
-/// Its turn does not come as long as the other has no room, so writes go on for ever.
-#[test]
-fn writes_do_not_wait_for_an_object_there_is_no_room_for() {
+fn name(n: u64) -> nacre_types::ObjectId {
+    object(&format!("o{}", n % 2))
+}
+
+/// Returns an OSD that misses both objects of [`name`], and has refused them for lack of room.
+fn late_one_without_room() -> (Cluster, OsdId) {
     let mut c = Cluster::new(3, 3, 1);
-    let name = |n: u64| object(&format!("o{}", n % 2));
     (0..2).for_each(|n| c.write(&name(n), 0, bytes(n, 30_000)));
     c.settle();
     let late = other_than(&c, c.primary(PG));
@@ -240,6 +242,36 @@ fn writes_do_not_wait_for_an_object_there_is_no_room_for() {
             .recovery_wait()
             .is_some_and(|(_, needs)| matches!(needs, Needs::Space(_)))
     });
+    (c, late)
+}
+
+#[test]
+fn a_write_that_waits_for_a_limit_does_not_restart_a_push_without_end() {
+    let (mut c, late) = late_one_without_room();
+    let mut config = nacre_maps::ConfigMap { epoch: nacre_types::Epoch(1), ..Default::default() };
+    let limit = json!({ "pool_id": POOL.0, "iops": 2 }).to_string();
+    let limits = config.sections.entry(nacre_admin::qos::SECTION.into()).or_default();
+    limits.insert("1//".into(), limit);
+    c.configure(&config);
+
+    let (before, pushed) = (c.now, c.delivered["Push"]);
+    for n in 0..40 {
+        // An object that is empty needs no read, so its push leaves in the step that starts it.
+        c.op(&name(n), vec![ObjectOpKind::Truncate(Default::default())], Data::default());
+    }
+    assert!(c.now >= before + Duration::from_secs(10), "the limit held no write");
+    let pushes = c.delivered["Push"] - pushed;
+    assert!(pushes < 200, "{pushes} pushes");
+
+    c.disk(late).total_bytes = 0;
+    c.settle();
+    c.assert_copies_agree();
+}
+
+/// Its turn does not come as long as the other has no room, so writes go on for ever.
+#[test]
+fn writes_do_not_wait_for_an_object_there_is_no_room_for() {
+    let (mut c, late) = late_one_without_room();
     let before = c.now;
     (0..40).for_each(|n| c.write(&name(n), 0, bytes(n, 100)));
     assert!(c.now < before + STALL, "{} to {}", before, c.now);
