@@ -1,5 +1,13 @@
 //! The state that an operator has chosen among two histories. Unlike in a forced quorum, all monitors
 //! stay members.
+//!
+//! ```text
+//! the other history's store, or an OSD's copy (`of_osd`)
+//!   --> may the sender decide? (`check_decider`)
+//!   --> can this leader continue it? (`check_members`)
+//!   --> which osdmaps are discarded? (`foreign_osdmaps`)
+//!   --> the leader's new store (`into_chosen`)
+//! ```
 
 use super::{Issues, Survivor};
 use crate::commands::{Reply, permit_administrator, reply_of};
@@ -70,16 +78,21 @@ impl Survivor {
         StateCopy(copy): StateCopy,
         offer: &Offer,
     ) -> Result<Survivor, String> {
-        // A copy can be older than the current state, and then has nothing to add to it.
+        // Step 1: take the state. A copy that is older than the current state has nothing to add to it.
         let is_older = current.timeline.contains(&copy.timeline.anchor)
             && offer.report.anchor.as_ref().is_some_and(|at| at.auth_epoch >= current.auth.epoch.0);
         let service = if is_older { current.clone() } else { current.with_essentials(copy) };
         let mut survivor = Survivor::of(identity.clone(), service);
+
+        // Step 2: find the newest osdmap that both histories have. Each incremental names its base.
         let theirs = nacre_maps::OsdMap::decode(&offer.osdmap).map_err(|e| e.to_string())?;
         let steps = offer.incrementals.iter().filter_map(|step| Incremental::decode(step).ok());
         let bases = steps.map(|step| (step.epoch.prev(), step.base_hash));
         let mut maps = bases.chain([(theirs.epoch(), theirs.hash())]);
         let shared = maps.rfind(|&(epoch, hash)| current.osdmap_hash(epoch) == Some(hash));
+
+        // Step 3: go on from there with the OSD's incrementals, so that other daemons can follow in
+        // steps. If they do not lead to the OSD's map, that map starts a history without a past.
         let whole = (theirs.clone(), History::new(theirs));
         if let Some(start) = shared.and_then(|(epoch, _)| current.history.until(epoch)) {
             survivor.certain = start;
@@ -89,6 +102,8 @@ impl Survivor {
         if shared.is_none() || survivor.osdmap().hash() != whole.0.hash() {
             survivor.certain = whole;
         }
+
+        // Step 4: the OSDs that reported the other history know of changes that came after the copy.
         for (name, report) in &current.timeline.peers.witnesses {
             if let Ok(EntityName::Osd(osd)) = name.parse() {
                 survivor.learn_report(osd, report.clone());
@@ -99,9 +114,13 @@ impl Survivor {
 
     /// Fails unless the leader, with its state `current`, can continue this history.
     pub(crate) fn check_members(&self, current: &Service) -> Result<(), String> {
-        let (own, theirs) = (&self.service.monmap, &current.monmap);
+        let own = &self.service.monmap;
+        let theirs = &current.monmap;
+
+        // Raft IDs are never used twice, so one that was issued and has no member was removed.
         let is_removed = |id| id <= theirs.last_raft_id && theirs.name_of(id).is_none();
         let removed = own.mons.values().filter(|mon| is_removed(mon.raft_id)).count();
+
         let why = if 2 * removed >= own.mons.len() {
             "its quorum was of monitors that have been removed, so it probably comes from restored machines".into()
         } else if own.name_of(self.identity.raft_id) != Some(&self.identity.name) {
@@ -135,11 +154,14 @@ impl Survivor {
     /// The hashes of the osdmaps of `other` that are not in this history. If the two have no epoch
     /// in common, that is all of them.
     pub(crate) fn foreign_osdmaps(&self, other: &Service) -> Vec<u64> {
-        let (osdmap, history) = self.certain.clone();
-        let oldest = history.oldest();
+        // Only the certain osdmaps count, because the others may never have been committed.
         let mut own = self.service.clone();
-        (own.osdmap, own.history) = (osdmap, history);
+        (own.osdmap, own.history) = self.certain.clone();
+        let oldest = own.history.oldest();
         let foreign = |at| other.osdmap_hash(at).filter(|&hash| own.osdmap_hash(at) != Some(hash));
+
+        // If both have this history's oldest map, they share all before it, although this one has
+        // trimmed them. Otherwise nothing shows that the earlier maps are shared.
         let is_apart = oldest > other.osdmap.epoch() || foreign(oldest).is_some();
         let first = if is_apart { other.history.oldest() } else { oldest };
         (first.0..=other.osdmap.epoch().0).map(Epoch).filter_map(foreign).collect()
@@ -151,9 +173,12 @@ impl Survivor {
         choice: &Choice,
         wall_ms: u64,
     ) -> Result<Vec<Write>, OpenError> {
-        // This monitor must vote for no log of either history.
-        self.last_index = self.last_index.max(choice.log_end.0) + super::SKIP;
-        self.term = self.term.max(choice.log_end.1);
+        // Raft votes only for a log that is at least as new as the voter's. So the new log starts far
+        // beyond both, and this monitor votes for no log of either history.
+        let (leaders_index, leaders_term) = choice.log_end;
+        self.last_index = self.last_index.max(leaders_index) + super::SKIP;
+        self.term = self.term.max(leaders_term);
+
         self.rewrite(&[], wall_ms, Some(choice))
     }
 }

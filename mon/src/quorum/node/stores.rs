@@ -1,4 +1,9 @@
 //! Comparing this node's log with another's, and copying it whole.
+//!
+//! Raft assumes that an index and a term name one entry, and that a committed entry stays. A store
+//! that was restored from a snapshot breaks both: its monitor can lead the same term again, and write
+//! other entries at the same indexes. These checks see that before Raft acts on a message, and
+//! `mon::reseed` then replaces one of the two stores.
 
 use super::Quorum;
 use crate::event::Write;
@@ -23,9 +28,12 @@ impl Quorum {
 
     /// Whether this log must have an entry that a peer in `their_term` has applied, and does not.
     pub fn lacks(&self, index: u64, term: u64, their_term: u64) -> bool {
+        // A leader has all entries that were committed up to its term. Any other node may merely be
+        // behind, so only the part of its log that is committed must agree.
         let has_all = self.is_leader() && their_term <= self.term();
-        (has_all || index <= self.node.raft.raft_log.committed)
-            && (index > self.last_index() || self.has_other_term(index, term))
+        let must_have = has_all || index <= self.node.raft.raft_log.committed;
+
+        must_have && (index > self.last_index() || self.has_other_term(index, term))
     }
 
     fn digest_at(&self, index: u64) -> Option<EntryDigest> {
@@ -44,16 +52,24 @@ impl Quorum {
     /// node's entries for another.
     pub fn conflicts_with(&self, message: &Message, referred: &[EntryDigest]) -> bool {
         let committed = self.node.raft.raft_log.committed;
+
+        // Up to this index, an entry of another term is a contradiction. Beyond it, a leader may
+        // replace entries, as in any Raft log.
         let settled = match MessageType::from_i32(message.msg_type) {
+            // Raft ignores a message of an earlier term.
             _ if message.term < self.term() => return false,
+            // A heartbeat commits this node's entries without comparing them.
             Some(MessageType::MsgHeartbeat) => message.commit,
             Some(MessageType::MsgAppend) => committed,
             _ => 0,
         };
+
         message.entries.iter().map(digest).chain(referred.iter().copied()).any(|theirs| {
             let own = self.digest_at(theirs.index);
-            own.is_some_and(|own| own.term == theirs.term && own != theirs)
-                || (theirs.index <= settled && self.has_other_term(theirs.index, theirs.term))
+            let is_written_twice = own.is_some_and(|own| own.term == theirs.term && own != theirs);
+            let replaces_settled =
+                theirs.index <= settled && self.has_other_term(theirs.index, theirs.term);
+            is_written_twice || replaces_settled
         })
     }
 
@@ -85,7 +101,9 @@ impl Quorum {
     /// Another node's hard state, changed so that this one does not vote twice in a term.
     pub fn with_own_vote(&self, theirs: HardState) -> HardState {
         let own = &self.node.store().hard;
-        let is_binding = (own.term, own.vote > 0) > (theirs.term, false);
+
+        // A term must never go back, and a vote holds for the whole of its term.
+        let is_binding = own.term > theirs.term || (own.term == theirs.term && own.vote > 0);
         if is_binding { HardState { commit: theirs.commit, ..own.clone() } } else { theirs }
     }
 }
