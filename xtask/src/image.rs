@@ -12,7 +12,7 @@ use anyhow::{Context as _, ensure};
 use archive::{File, Files};
 use debian::{Packages, RELEASE};
 use std::path::Path;
-use std::process::{Command, ExitCode};
+use std::process::{Command, ExitCode, Stdio};
 
 const USAGE: &str = "usage: cargo xtask image OUT.tar [--name NAME:TAG]";
 /// As `driver.yaml` calls it, in the long form that containerd wants.
@@ -119,10 +119,19 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
             .map(|name| (format!("usr/bin/{name}"), File::Link("nacre".into()))),
     );
     program.extend(ceph_libraries(&binary, work.path())?);
+    program.insert("usr/share/doc/nacre/libraries".into(), File::Content(notices()?, 0o644));
     let digest = archive::write(Path::new(out), name, &packages.architecture, &[system, program])?;
     let megabytes = std::fs::metadata(out)?.len() / 1_000_000;
     println!("{out}: {name}, {megabytes} MB, {digest}");
     Ok(ExitCode::SUCCESS)
+}
+
+/// The licenses and copyright notices of the libraries in the binary.
+fn notices() -> anyhow::Result<Vec<u8>> {
+    let mut command = Command::new(crate::root().join("deploy/libraries"));
+    let output = command.arg("nacre").stderr(Stdio::inherit()).output()?;
+    ensure!(output.status.success(), "cannot list the libraries' licenses");
+    Ok(output.stdout)
 }
 
 /// Nacre's own `librados` and `libcephfs`, for Ganesha. They are built with the binary.
