@@ -4,8 +4,7 @@ use nacre_tests::cluster::{Cluster, alone, says};
 use nacre_tests::daemon::free_port;
 use nacre_tests::page::type_page;
 use nacre_tests::releases;
-use nacre_tests::tool::{installed, nacre, run};
-use std::process::Command;
+use nacre_tests::tool::installed;
 
 fn cluster() -> anyhow::Result<Cluster> {
     let cluster = Cluster::up(&["--osds", "1", "--size", "1G"])?;
@@ -23,20 +22,8 @@ fn boto3(module: &str) -> anyhow::Result<()> {
 
 fn boto3_beside(module: &str, old: Option<&releases::Release>) -> anyhow::Result<()> {
     let _alone = alone();
-    let cluster = cluster()?;
-    run(Command::new("/usr/bin/python3")
-        .args(["-B", "-Wignore::ResourceWarning", "-m", "unittest", module])
-        .env_clear()
-        .env("PATH", std::env::var_os("PATH").unwrap_or_default())
-        .env("LANG", "C.UTF-8")
-        .env("PYTHONPATH", format!("{0}/s3/api:{0}/harness", env!("CARGO_MANIFEST_DIR")))
-        .env("HOME", cluster.path(""))
-        .env("AWS_EC2_METADATA_DISABLED", "true")
-        .env("NACRE_BIN", nacre())
-        .envs(old.map(|release| ("NACRE_OLD", &release.program)))
-        .env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"))
-        .current_dir(cluster.path("")))?;
-    cluster.assert_alive()
+    let old = old.map(|release| ("NACRE_OLD", release.program.as_path()));
+    cluster()?.unittest(module, old.as_slice())
 }
 
 #[test]

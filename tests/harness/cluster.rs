@@ -175,6 +175,32 @@ impl Cluster {
         self.assert_no_panic()
     }
 
+    /// Runs a Python module of `s3/api/` with this cluster, and reports the tests that it skips.
+    pub fn unittest(&self, module: &str, variables: &[(&str, &Path)]) -> anyhow::Result<()> {
+        let tests = Path::new(env!("CARGO_MANIFEST_DIR")).display();
+        // Debian's own interpreter finds Debian's boto3.
+        let output = Command::new("/usr/bin/python3")
+            .args(["-B", "-Wignore::ResourceWarning", "-m", "unittest", "--verbose", module])
+            .env_clear()
+            .env("PATH", std::env::var_os("PATH").unwrap_or_default())
+            .env("LANG", "C.UTF-8")
+            .env("PYTHONPATH", format!("{tests}/s3/api:{tests}/harness"))
+            .env("HOME", self.path(""))
+            .env("AWS_EC2_METADATA_DISABLED", "true")
+            .env("NACRE_BIN", nacre())
+            .env("NACRE_CLUSTER", self.dir().join("admin.nacre"))
+            .envs(variables.iter().copied())
+            .current_dir(self.path(""))
+            .output()?;
+
+        let printed = text(&output);
+        ensure!(output.status.success(), "the tests of {module} failed:\n{printed}");
+        for (_, reason) in printed.lines().filter_map(|line| line.split_once(" ... skipped ")) {
+            eprintln!("skipped: {reason}");
+        }
+        self.assert_alive()
+    }
+
     /// An NBD URI of an image, `pool/name` or `pool/name@snap`.
     pub fn uri(&self, image: &str) -> String {
         format!("nbd+unix:///{image}?socket={}", self.path("nbd.sock").display())

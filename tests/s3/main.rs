@@ -241,19 +241,7 @@ fn every_line_of_the_page_works() -> anyhow::Result<()> {
 /// Runs a module of `s3/`, whose tests start their own gateways and create their own accounts.
 fn with_own_gateways(module: &str) -> anyhow::Result<()> {
     let _alone = alone();
-    let cluster = Cluster::up(&["--size", "1G"])?;
-    run(Command::new("/usr/bin/python3")
-        .args(["-B", "-Wignore::ResourceWarning", "-m", "unittest", module])
-        .env_clear()
-        .env("PATH", std::env::var_os("PATH").unwrap_or_default())
-        .env("LANG", "C.UTF-8")
-        .env("PYTHONPATH", format!("{0}/s3/api:{0}/harness", env!("CARGO_MANIFEST_DIR")))
-        .env("HOME", cluster.path(""))
-        .env("AWS_EC2_METADATA_DISABLED", "true")
-        .env("NACRE_BIN", nacre_tests::tool::nacre())
-        .env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"))
-        .current_dir(cluster.path("")))?;
-    cluster.assert_alive()
+    Cluster::up(&["--size", "1G"])?.unittest(module, &[])
 }
 
 #[test]
