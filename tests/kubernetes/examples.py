@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Applies each of Rook's example files to the test's cluster, and writes the table of results.
 
 `examples` runs it as `examples.py FOLDER TABLE`. A file works if all its objects become ready.
