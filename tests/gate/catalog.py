@@ -30,7 +30,8 @@ class BadInput(Exception):
 class Lane(Enum):
     """What else may run on the machine beside a step."""
 
-    # It has timeouts but mostly waits, so one background step runs beside it.
+    # It has timeouts, but most such steps mostly wait. So a second one runs beside it, unless both
+    # use the same thing, and so does one background step.
     FOREGROUND = "foreground"
     # Its result does not depend on how much CPU it gets, so it runs at the lowest priority.
     BACKGROUND = "background"
@@ -69,6 +70,8 @@ class Step:
     needs: list[str] = field(default_factory=list)
     packages: list[str] = field(default_factory=list)
     lane: Lane = Lane.FOREGROUND
+    # What it cannot share with another step, from the table's list `exclusive`.
+    uses: list[str] = field(default_factory=list)
     soak: bool = False
     # It depends only on the simulator's crates, so edits elsewhere leave its result current.
     pure: bool = False
@@ -142,6 +145,8 @@ def load() -> Catalog:
         for name, suite in table["suite"].items():
             place = f"the suite '{name}'"
             catalog.needs_of(suite.get("needs", []))
+            for unknown in set(suite.get("uses", [])) - set(table["exclusive"]):
+                raise KeyError(unknown)
             catalog.steps.extend(_steps_of(name, suite, table["skip"]))
     except KeyError as error:
         raise BadInput(f"{TABLE}: {place} lacks {error}, or names it before it is defined")

@@ -8,13 +8,12 @@ import sys
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 
 import record
 from catalog import CACHE, ROOT, TARGET, BadInput, Catalog, Lane, Step, load
-from machine import Machine, Run, log_of, say
+from machine import Machine, Run, describe, say
 from record import RECORD, Outcome, Result
+from schedule import run_steps
 from sources import Sources
 
 # These would make a suite test another binary, or only a part of its cases.
@@ -109,7 +108,7 @@ class Gate:
                 seconds[step.lane is Lane.BACKGROUND] += result.seconds
                 note = self.excuse(step) if state == IMPOSSIBLE else result.note
                 if step in named or state != Outcome.PASSED.value:
-                    say(_line(step, state, result.seconds, note))
+                    say(describe(step, state, result.seconds, note))
             elif step in named:
                 last = f": it last ran on {result.commit}" if result else ""
                 say(f"{state:<10} {step.name}{last}")
@@ -117,46 +116,13 @@ class Gate:
         counts = Counter(map(self.state, self.catalog.steps))
         is_proven = set(counts) <= set(PROVEN)
         say(f"\n{', '.join(f'{count} {state}' for state, count in counts.most_common())}."
-            f" These took {seconds[False] / 3600:.1f} hours, and {seconds[True] / 3600:.1f} in the"
-            " background.")
+            f" Their times add up to {seconds[False] / 3600:.1f} hours, and"
+            f" {seconds[True] / 3600:.1f} in the background.")
         if self.sources.uncommitted:
             say(f"Not committed: {', '.join(self.sources.uncommitted[:5])}")
         is_proven &= not self.sources.uncommitted
         say(f"Commit {self.sources.commit} {'passes' if is_proven else 'does not pass'} the gate.")
         return is_proven
-
-
-def _line(step: Step, state: str, seconds: int, note: str) -> str:
-    log = log_of(step.name)
-    details = [note, f"see {log}" * (state == Outcome.FAILED.value and log.exists())]
-    return ": ".join(filter(None, [f"{state:<10} {step.name} ({seconds} s)", *details]))
-
-
-def run_steps(machine: Machine, steps: list[Step], minutes: int | None,
-              keep: Callable[[Step, Run], None]) -> None:
-    """Run the foreground and background lanes side by side, and then what must run alone."""
-    deadline = time.monotonic() + 60 * minutes if minutes else float("inf")
-    queues = {lane: [step for step in steps if step.lane is lane] for lane in Lane}
-
-    def work(lane: Lane) -> None:
-        try:
-            while queues[lane] and time.monotonic() < deadline:
-                step = queues[lane].pop(0)
-                run = machine.run(step, lane)
-                if run.is_timeout and lane is Lane.BACKGROUND:
-                    # The other lane may have had all the CPU, so this is no result yet.
-                    queues[Lane.ALONE].append(step)
-                    continue
-                keep(step, run)
-                say(_line(step, run.outcome.value, run.seconds, run.note))
-        except BaseException:
-            for queue in queues.values():
-                queue.clear()
-            raise
-
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(work, [Lane.FOREGROUND, Lane.BACKGROUND]))
-    work(Lane.ALONE)
 
 
 def release(catalog: Catalog, options: argparse.Namespace) -> bool:
@@ -196,7 +162,7 @@ def suites(catalog: Catalog, options: argparse.Namespace) -> bool:
 
     say("")
     for step, run in runs:
-        say(_line(step, run.outcome.value, run.seconds, run.note))
+        say(describe(step, run.outcome.value, run.seconds, run.note))
     counts = Counter(run.outcome for _, run in runs)
     say("\n" + ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in Outcome))
     return counts[Outcome.PASSED] == len(steps)

@@ -21,8 +21,10 @@ from record import Outcome
 LOGS = TARGET / "suites"
 # How long a step that is ended has to stop its clusters and to unmount.
 CLEANUP_SECONDS = 60
-# A build or an installation that takes longer hangs, and would block both lanes.
+# A build or an installation that takes longer hangs, and would block all lanes.
 NEED_MINUTES = 150
+# Builds must not make a running step miss its timeouts, and sweeps must not delay builds.
+NEED_NICENESS, BACKGROUND_NICENESS = 10, 19
 # The statuses of `timeout` at its limit, and if it had to kill.
 TIMED_OUT = (124, -signal.SIGKILL)
 # How our scripts, `./x test`, `uniq -c` and Python's `unittest -v` report a skipped test.
@@ -46,13 +48,19 @@ class Run:
 
 
 def say(text: str) -> None:
-    # One write, because both lanes report here.
+    # One write, because all lanes report here.
     sys.stdout.write(f"{text}\n")
     sys.stdout.flush()
 
 
 def log_of(name: str) -> Path:
     return LOGS / f"{name}.log"
+
+
+def describe(step: Step, state: str, seconds: int, note: str) -> str:
+    log = log_of(step.name)
+    details = [note, f"see {log}" * (state == Outcome.FAILED.value and log.exists())]
+    return ": ".join(filter(None, [f"{state:<10} {step.name} ({seconds} s)", *details]))
 
 
 def judge(step: Step, status: int, output: str) -> tuple[Outcome, str]:
@@ -82,6 +90,7 @@ class Machine:
         # By need: why it could not be had, or nothing if it is there.
         self.provided: dict[str, str] = {}
         self.providing = threading.Lock()
+        self.installing = threading.Lock()
 
         LOGS.mkdir(parents=True, exist_ok=True)
         (CACHE / "tools").mkdir(parents=True, exist_ok=True)
@@ -93,21 +102,25 @@ class Machine:
             fcntl.flock(self.lock, fcntl.LOCK_EX)
 
     def _shell(self, command: str, log: Path, environment: Environment,
-               minutes: int = NEED_MINUTES) -> int:
-        """Run a command in its own process group, which ends when this process dies.
+               minutes: int = NEED_MINUTES, niceness: int = NEED_NICENESS) -> int:
+        """Run a command in its own session, which ends when this process dies.
 
         `timeout` gets SIGTERM at our death, and passes it to the group. It keeps the lock until
         the command has cleaned up, so that a resumed gate does not meet the old step. The command
         does not get the lock, because a daemon that it leaks would never release it.
         """
         lock = self.lock.fileno()
-        script = f"exec {lock}>&-; trap 'exit 143' TERM; set -eo pipefail\n{command}"
+        # Linux can divide the CPU between sessions first, and each daemon has its own. So the
+        # session needs the niceness as much as its processes do.
+        script = (f"exec {lock}>&-; trap 'exit 143' TERM\n"
+                  f"(renice -n {niceness} -p $$; echo {niceness} >/proc/$$/autogroup) &>/dev/null\n"
+                  f"set -eo pipefail\n{command}")
         with open(log, "w") as output:
             process = subprocess.Popen(
                 ["setpriv", "--pdeathsig=TERM", "timeout", f"--kill-after={CLEANUP_SECONDS}",
                  f"{minutes}m", "bash", "-c", script],
                 cwd=ROOT, env=environment, pass_fds=[lock], stdin=subprocess.DEVNULL,
-                stdout=output, stderr=output)
+                stdout=output, stderr=output, start_new_session=True)
         status = process.wait()
         with suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)
@@ -116,8 +129,9 @@ class Machine:
     def _install(self, name: str, packages: list[str]) -> None:
         log = log_of(f"packages-{name}")
         command = shlex.join(["xtask/packages", *packages])
-        if packages and self._shell(command, log, self.environment):
-            raise Lacking(f"needs the Debian packages {' '.join(packages)}")
+        with self.installing:
+            if packages and self._shell(command, log, self.environment):
+                raise Lacking(f"needs the Debian packages {' '.join(packages)}")
 
     def _provide(self, name: str, need: Need, environment: Environment) -> None:
         log = log_of(f"need-{name}")
@@ -133,6 +147,16 @@ class Machine:
             say(f"that failed: see {log}")
         raise Lacking(need.lack)
 
+    def _provide_once(self, name: str, need: Need, environment: Environment) -> None:
+        # Another lane may have got it while this one waited for the lock.
+        if name in self.provided:
+            return
+        try:
+            self._provide(name, need, environment)
+            self.provided[name] = ""
+        except Lacking as lack:
+            self.provided[name] = str(lack)
+
     def prepare(self, step: Step) -> Environment:
         """Install and build what a step needs, and return the step's environment."""
         environment = dict(self.environment)
@@ -141,15 +165,11 @@ class Machine:
             for variable, value in need.variables.items():
                 environment.setdefault(variable, Template(value).safe_substitute(environment))
 
-            # The lock keeps two builds, or two runs of apt, apart. It is not taken for a need
-            # that is known, so that one lane does not wait for the other's build.
+            # The lock keeps two builds apart. It is not taken for a need that is known, so that
+            # one lane does not wait for another's build.
             if name not in self.provided:
                 with self.providing:
-                    try:
-                        self._provide(name, need, environment)
-                        self.provided[name] = ""
-                    except Lacking as lack:
-                        self.provided[name] = str(lack)
+                    self._provide_once(name, need, environment)
             if self.provided[name]:
                 raise Lacking(self.provided[name])
 
@@ -157,9 +177,7 @@ class Machine:
                 pattern = Template(need.path).safe_substitute(environment)
                 environment["PATH"] = ":".join([*glob(pattern), environment["PATH"]])
 
-        if step.packages:
-            with self.providing:
-                self._install(step.name, step.packages)
+        self._install(step.name, step.packages)
         return environment
 
     def run(self, step: Step, lane: Lane) -> Run:
@@ -170,9 +188,9 @@ class Machine:
 
         log = log_of(step.name)
         say(f"running {step.name}, log: {log}")
-        priority = "renice -n 19 -p $$ >/dev/null\n" if lane is Lane.BACKGROUND else ""
+        niceness = BACKGROUND_NICENESS if lane is Lane.BACKGROUND else 0
         began = time.monotonic()
-        status = self._shell(priority + step.run, log, environment, step.limit_minutes)
+        status = self._shell(step.run, log, environment, step.limit_minutes, niceness)
         seconds = round(time.monotonic() - began)
 
         if status in TIMED_OUT and seconds >= step.limit_minutes * 60:

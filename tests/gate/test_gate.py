@@ -11,13 +11,14 @@ from pathlib import Path
 from unittest import mock
 
 import catalog
-import command
 import machine
+import schedule
 import sources
 from record import RECORD, Outcome
 
 TABLE = """
 prose = ["README.md"]
+exclusive = ["order"]
 skip.known = "no dm-crypt"
 need.tool = { about = "the tool", check = '[ -e "$OUT/tool" ]', get = 'cp "$OUT/shop" "$OUT/tool"' }
 suite.first.run = 'echo first >>"$OUT/ran"; grep -q right product'
@@ -30,6 +31,8 @@ if [ -e "$OUT/hang" ]; then
     /usr/bin/python3 -c "import time; open('$OUT/hangs', 'w'); time.sleep(100)"
 fi
 . "$OUT/also"'''
+suite.first.uses = ["order"]
+suite.second.uses = ["order"]
 suite.second.may_skip = ["known"]
 suite.third = { run = 'echo third >>"$OUT/ran"', needs = ["tool"], lane = "alone", pure = true }
 """
@@ -124,6 +127,14 @@ class InRepository(unittest.TestCase):
         self.use_machine("two")
         self.gate(0, "passes the gate")
         self.assertEqual(self.ran(), ["second", "third"])
+
+    def test_two_steps_run_at_once_unless_they_use_the_same_thing(self):
+        # The first step ends only once the last has started, and the second must come after it.
+        wait = 'timeout 60 sh -c "until [ -e $OUT/beside ]; do sleep 0.02; done"; touch "$OUT/over"'
+        last = """suite.last.run = 'sleep 1; touch "$OUT/beside"'"""
+        (self.out / "also").write_text('[ -e "$OUT/over" ]')
+        self.commit({catalog.TABLE: TABLE.replace("grep -q right product", wait) + last})
+        self.gate(0, "4 passed")
 
     def test_a_bug_fails_until_it_is_fixed_and_is_not_retried(self):
         self.commit({"product": "wrong\n"})
@@ -223,6 +234,8 @@ class InRepository(unittest.TestCase):
                             ("seeds = 199", "at least 200 seeds"), ("x = [", "cannot read")]:
             self.write({catalog.TABLE: f"{TABLE}suite.first.{text}\n"})
             self.gate(2, error)
+        self.write({catalog.TABLE: TABLE.replace('exclusive = ["order"]', "exclusive = []")})
+        self.gate(2, "'order'")
         self.assertEqual(self.ran(), ["first"])
 
 
@@ -246,7 +259,7 @@ class Judging(unittest.TestCase):
             step = catalog.Step("a", "sleep 100", lane=catalog.Lane.BACKGROUND)
             own, runs = machine.Machine(catalog.Catalog([step], {}, []), dict(os.environ)), []
             with own.lock, mock.patch.object(own, "run", wraps=own.run) as attempts:
-                command.run_steps(own, [step], None, lambda _, run: runs.append(run))
+                schedule.run_steps(own, [step], None, lambda _, run: runs.append(run))
             self.assertEqual([call.args[1] for call in attempts.call_args_list],
                              [catalog.Lane.BACKGROUND, catalog.Lane.ALONE])
             self.assertEqual([(run.outcome, run.is_timeout) for run in runs],

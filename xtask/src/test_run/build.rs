@@ -8,7 +8,6 @@ use crate::tidy::root;
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -31,8 +30,9 @@ pub struct Builder {
     /// The environment of cargo, also for commands that run it.
     pub environment: Vec<(&'static str, String)>,
     pub target: PathBuf,
-    /// The diagnostics of all builds, for `.ci/lint`.
-    pub log: PathBuf,
+    /// The diagnostics of all builds, for `.ci/lint`. Each run has its own, because the gate
+    /// starts several in one target directory.
+    pub log: tempfile::TempPath,
     /// The compiler wrapper of the test programs.
     pub clippy: PathBuf,
 }
@@ -127,8 +127,7 @@ impl Builder {
     pub fn new() -> anyhow::Result<Builder> {
         let target = std::env::var_os("CARGO_TARGET_DIR").context("run the tests with ./x test")?;
         let target = PathBuf::from(target);
-        let log = target.join("diagnostics.log");
-        File::create(&log).with_context(|| log.display().to_string())?;
+        let log = tempfile::NamedTempFile::new_in(&target)?.into_temp_path();
         Ok(Builder { environment: Vec::new(), clippy: install_clippy(&target)?, target, log })
     }
 
