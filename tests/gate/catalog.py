@@ -52,6 +52,8 @@ class Need:
     # Shell commands. Without `check`, `get` runs once in each run of the gate.
     check: str = ""
     get: str = ""
+    # Getting it is a large build.
+    builds: bool = False
     # Why the project's machines cannot get it. The gate then passes without the steps that need it.
     impossible: str = ""
 

@@ -89,7 +89,8 @@ class Machine:
             "PATH": f"{environment['PATH']}:/usr/sbin:/sbin"}
         # By need: why it could not be had, or nothing if it is there.
         self.provided: dict[str, str] = {}
-        self.providing = threading.Lock()
+        self.building = threading.Lock()
+        self.fetching = threading.Lock()
         self.installing = threading.Lock()
 
         LOGS.mkdir(parents=True, exist_ok=True)
@@ -157,6 +158,11 @@ class Machine:
         except Lacking as lack:
             self.provided[name] = str(lack)
 
+    def awaits_build(self, step: Step) -> bool:
+        """Whether the step needs a build that cannot be had before the running one has ended."""
+        unbuilt = (name for name in self.catalog.needs_of(step.needs) if name not in self.provided)
+        return self.building.locked() and any(self.catalog.needs[name].builds for name in unbuilt)
+
     def prepare(self, step: Step) -> Environment:
         """Install and build what a step needs, and return the step's environment."""
         environment = dict(self.environment)
@@ -165,10 +171,9 @@ class Machine:
             for variable, value in need.variables.items():
                 environment.setdefault(variable, Template(value).safe_substitute(environment))
 
-            # The lock keeps two builds apart. It is not taken for a need that is known, so that
-            # one lane does not wait for another's build.
+            # Two builds never run at once, but a lane waits only for those that it needs.
             if name not in self.provided:
-                with self.providing:
+                with self.building if need.builds else self.fetching:
                     self._provide_once(name, need, environment)
             if self.provided[name]:
                 raise Lacking(self.provided[name])

@@ -10,6 +10,7 @@ from machine import Machine, Run, describe, say
 
 # One worker for each entry. With a third in the foreground, two cores would miss timeouts.
 WORKERS = [Lane.FOREGROUND, Lane.FOREGROUND, Lane.BACKGROUND]
+POLL_SECONDS = 2
 
 
 class Queues:
@@ -21,16 +22,17 @@ class Queues:
         self.deadline = time.monotonic() + 60 * minutes if minutes else float("inf")
         self.changed = threading.Condition()
 
-    def take(self, lane: Lane) -> Step | None:
+    def take(self, lane: Lane, machine: Machine) -> Step | None:
         """Wait for the lane's first step that can run beside the others, unless none is left."""
         with self.changed:
             while self.waiting[lane] and time.monotonic() < self.deadline:
                 for step in self.waiting[lane]:
-                    if self.in_use.isdisjoint(step.uses):
+                    if self.in_use.isdisjoint(step.uses) and not machine.awaits_build(step):
                         self.waiting[lane].remove(step)
                         self.in_use.update(step.uses)
                         return step
-                self.changed.wait()
+                # Nothing signals the end of a build.
+                self.changed.wait(POLL_SECONDS)
         return None
 
     def release(self, step: Step) -> None:
@@ -52,7 +54,7 @@ def run_steps(machine: Machine, steps: list[Step], minutes: int | None,
 
     def work(lane: Lane) -> None:
         try:
-            while step := queues.take(lane):
+            while step := queues.take(lane, machine):
                 run = machine.run(step, lane)
                 if run.is_timeout and lane is Lane.BACKGROUND:
                     # The other steps may have had all the CPU, so this is no result yet.
