@@ -75,6 +75,8 @@ class Step:
     # What it cannot share with another step, from the table's list `exclusive`.
     uses: list[str] = field(default_factory=list)
     soak: bool = False
+    # It makes a large build itself.
+    builds: bool = False
     # It depends only on the simulator's crates, so edits elsewhere leave its result current.
     pure: bool = False
     # Texts of the lines by which its tests may report a skip.

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import threading
 import time
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from glob import glob
 from pathlib import Path
@@ -161,7 +161,8 @@ class Machine:
     def awaits_build(self, step: Step) -> bool:
         """Whether the step needs a build that cannot be had before the running one has ended."""
         unbuilt = (name for name in self.catalog.needs_of(step.needs) if name not in self.provided)
-        return self.building.locked() and any(self.catalog.needs[name].builds for name in unbuilt)
+        builds = step.builds or any(self.catalog.needs[name].builds for name in unbuilt)
+        return builds and self.building.locked()
 
     def prepare(self, step: Step) -> Environment:
         """Install and build what a step needs, and return the step's environment."""
@@ -194,8 +195,9 @@ class Machine:
         log = log_of(step.name)
         say(f"running {step.name}, log: {log}")
         niceness = BACKGROUND_NICENESS if lane is Lane.BACKGROUND else 0
-        began = time.monotonic()
-        status = self._shell(step.run, log, environment, step.limit_minutes, niceness)
+        with self.building if step.builds else nullcontext():
+            began = time.monotonic()
+            status = self._shell(step.run, log, environment, step.limit_minutes, niceness)
         seconds = round(time.monotonic() - began)
 
         if status in TIMED_OUT and seconds >= step.limit_minutes * 60:
