@@ -81,10 +81,11 @@ duration() {
     local source='pub fn f(m: &mut std::collections::BTreeMap<u64, String>) { m.insert(1, String::new()); m.remove(&2); }'
     # Crates wait for each other, so further cores add little.
     [[ $cores =~ ^[1-4]$ ]] || cores=4
+    # The compiler makes temporary files in its working directory, which the gate would take for edits.
     probe=$({
         time {
             for _ in $(seq "$cores"); do
-                for _ in 1 2 3; do rustc -O --crate-type lib --emit obj=- - <<<"$source" &>/dev/null || true; done &
+                for _ in 1 2 3; do env -C /tmp rustc -O --crate-type lib --emit obj=- - <<<"$source" &>/dev/null || true; done &
             done
             wait
         }

@@ -149,14 +149,20 @@ class Machine:
         raise Lacking(need.lack)
 
     def _provide_once(self, name: str, need: Need, environment: Environment) -> None:
-        # Another lane may have got it while this one waited for the lock.
-        if name in self.provided:
-            return
-        try:
-            self._provide(name, need, environment)
-            self.provided[name] = ""
-        except Lacking as lack:
-            self.provided[name] = str(lack)
+        """Two builds never run at once, but a lane waits only for those that it needs."""
+        lock = self.building if need.builds else self.fetching
+        # The lane that holds the lock may get this need, and then go on to its next build.
+        while name not in self.provided:
+            if not lock.acquire(timeout=1):
+                continue
+            try:
+                if name not in self.provided:
+                    self._provide(name, need, environment)
+                    self.provided[name] = ""
+            except Lacking as lack:
+                self.provided[name] = str(lack)
+            finally:
+                lock.release()
 
     def awaits_build(self, step: Step) -> bool:
         """Whether the step needs a build that cannot be had before the running one has ended."""
@@ -172,10 +178,7 @@ class Machine:
             for variable, value in need.variables.items():
                 environment.setdefault(variable, Template(value).safe_substitute(environment))
 
-            # Two builds never run at once, but a lane waits only for those that it needs.
-            if name not in self.provided:
-                with self.building if need.builds else self.fetching:
-                    self._provide_once(name, need, environment)
+            self._provide_once(name, need, environment)
             if self.provided[name]:
                 raise Lacking(self.provided[name])
 

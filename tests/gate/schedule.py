@@ -64,7 +64,8 @@ def run_steps(machine: Machine, steps: list[Step], minutes: int | None,
                     keep(step, run)
                     say(describe(step, run.outcome.value, run.seconds, run.note))
                 queues.release(step)
-        except BaseException:
+        except BaseException as error:
+            say(f"no further step starts, because of this error: {error}")
             queues.close()
             raise
 
