@@ -137,7 +137,8 @@ class Machine:
     def _provide(self, name: str, need: Need, environment: Environment) -> None:
         log = log_of(f"need-{name}")
         self._install(name, need.packages)
-        if need.check and not self._shell(need.check, log, environment):
+        is_only_packages = not (need.check or need.get)
+        if is_only_packages or (need.check and not self._shell(need.check, log, environment)):
             return
 
         if need.get:

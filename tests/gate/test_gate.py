@@ -175,6 +175,13 @@ class InRepository(unittest.TestCase):
         (self.out / "shop").touch()
         self.gate(0, "3 passed")
 
+    def test_a_need_may_be_only_packages(self):
+        self.write({"xtask/packages": '#!/bin/sh\n[ "$1" = jq ]\n'})
+        (self.checkout / "xtask/packages").chmod(0o755)
+        need = 'need.json = { about = "jq", packages = ["jq"] }\nsuite.first.needs = ["json"]\n'
+        self.commit({catalog.TABLE: TABLE + need})
+        self.gate(0, "3 passed")
+
     def test_a_test_that_is_skipped_within_a_suite_counts(self):
         (self.out / "also").write_text("echo 'skipped: fio is not installed'")
         self.gate(1, "skipped +second .*fio is not installed")
