@@ -9,7 +9,7 @@ import subprocess
 import sys
 import threading
 import time
-from contextlib import nullcontext, suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from glob import glob
 from pathlib import Path
@@ -199,7 +199,9 @@ class Machine:
         log = log_of(step.name)
         say(f"running {step.name}, log: {log}")
         niceness = BACKGROUND_NICENESS if lane is Lane.BACKGROUND else 0
-        with self.building if step.builds else nullcontext():
+        with ExitStack() as held:
+            if step.builds:
+                held.enter_context(self.building)
             began = time.monotonic()
             status = self._shell(step.run, log, environment, step.limit_minutes, niceness)
         seconds = round(time.monotonic() - began)
