@@ -196,13 +196,8 @@ impl RestoreArgs {
             }
             (_, None, Some(_)) => bail!("--output needs the --path of one file or object"),
             (_, None, None) => {
-                let text = source.to_string();
-                let (kind, name) = text.split_once(':').unwrap_or_default();
-                let name = self.to.as_deref().unwrap_or(name);
-                let name = name.trim_start_matches(&format!("{kind}:"));
-                let target: Source = format!("{kind}:{name}").parse().map_err(|_| {
-                    anyhow!("--to must be a name of the same kind as {source}, but is '{name}'")
-                })?;
+                let target =
+                    self.to.as_ref().map_or(Ok(source.clone()), |to| source.renamed(to))?;
                 let restored = self.restore_item(session, tree, &target, None).await;
                 restored.with_context(|| format!("the target {target}"))
             }

@@ -1,5 +1,6 @@
 //! The things that can be backed up, by their names on the command line and in a backup.
 
+use anyhow::{anyhow, bail};
 use std::fmt;
 use std::str::FromStr;
 
@@ -44,6 +45,30 @@ impl Source {
         };
         let names = [parent].into_iter().chain(name);
         names.fold(kind.into(), |path, name| format!("{path}/{}", component(name)))
+    }
+
+    /// What `restore --to` names, which must be of the same kind.
+    pub(crate) fn renamed(&self, to: &str) -> anyhow::Result<Source> {
+        let text = self.to_string();
+        let (kind, _) = text.split_once(':').unwrap_or_default();
+
+        // Each pool has its own accounts, so a bucket that lands in another gets another owner.
+        if let Source::Bucket { pool, .. } = self
+            && pool != DEFAULT_S3_POOL
+            && !to.contains(['/', ':'])
+        {
+            bail!(
+                "{self} is not in the pool {DEFAULT_S3_POOL}, so name the pool: --to {pool}/{to}"
+            );
+        }
+
+        // A colon before the first slash ends a kind, because no pool or file system has one.
+        let name = to.strip_prefix(&format!("{kind}:")).unwrap_or(to);
+        let has_other_kind = name.split('/').next().is_some_and(|first| first.contains(':'));
+        let target = format!("{kind}:{name}").parse().ok().filter(|_| !has_other_kind);
+        target.ok_or_else(|| {
+            anyhow!("--to must be a name of the same kind as {self}, but is '{name}'")
+        })
     }
 }
 
@@ -96,5 +121,31 @@ impl serde::Serialize for Source {
 impl<'de> serde::Deserialize<'de> for Source {
     fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Source, D::Error> {
         String::deserialize(from)?.parse().map_err(serde::de::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_name_has_the_same_kind_and_changes_the_pool_only_if_it_says_so() {
+        let renamed = |source: &str, to| source.parse::<Source>().unwrap().renamed(to);
+        for (source, to, target) in [
+            ("image:rbd/a", "cold/a:b", "image:cold/a:b"),
+            ("image:rbd/a", "image:rbd/b", "image:rbd/b"),
+            ("bucket:a", "b", "bucket:s3/b"),
+            ("bucket:cold/a", "cold/b", "bucket:cold/b"),
+            ("bucket:cold/a", "bucket:b", "bucket:s3/b"),
+        ] {
+            assert_eq!(renamed(source, to).unwrap(), target.parse().unwrap());
+        }
+        for (source, to, error) in [
+            ("bucket:cold/a", "b", "--to cold/b"),
+            ("image:rbd/a", "subvolume:files/b", "the same kind"),
+            ("image:rbd/a", "b", "the same kind"),
+        ] {
+            assert!(renamed(source, to).unwrap_err().to_string().contains(error), "{to}");
+        }
     }
 }
