@@ -45,7 +45,7 @@ const SPELLINGS: &str = "\
 Spellings:
   image      image:POOL/IMAGE, or image:POOL/NAMESPACE/IMAGE
   subvolume  subvolume:FS/NAME
-  bucket     bucket:BUCKET in the pool s3, or bucket:POOL/BUCKET
+  bucket     bucket:POOL/BUCKET, or bucket:BUCKET in --pool, by default s3
   duration   a whole number and ms, s, m, h, d or w, such as 90s or 7d
   rate       --bandwidth 50M or 50M/s for 50 MiB per second, or none
 

@@ -62,7 +62,10 @@ pub struct Target {
 
 /// The parser that Kubernetes volumes share knows fewer units.
 fn burst(text: &str) -> Result<u64, String> {
-    parse_burst(&times::seconds(text).map_or_else(|_| text.into(), |seconds| format!("{seconds}s")))
+    match times::seconds(text) {
+        Ok(seconds) => parse_burst(&format!("{seconds}s")),
+        Err(why) => parse_burst(text).map_err(|_| why),
+    }
 }
 
 impl Target {
