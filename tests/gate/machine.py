@@ -15,6 +15,7 @@ from glob import glob
 from pathlib import Path
 from string import Template
 
+import scratch
 from catalog import CACHE, ROOT, TARGET, Catalog, Lane, Need, Step
 from record import Outcome
 
@@ -101,6 +102,7 @@ class Machine:
         except BlockingIOError:
             say("waiting for another run of the suites on this machine to end")
             fcntl.flock(self.lock, fcntl.LOCK_EX)
+        self.environment["TMPDIR"] = scratch.renew(CACHE / "gate.tmp")
 
     def _shell(self, command: str, log: Path, environment: Environment,
                minutes: int = NEED_MINUTES, niceness: int = NEED_NICENESS) -> int:

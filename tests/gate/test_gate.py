@@ -65,7 +65,7 @@ class InRepository(unittest.TestCase):
 
     def use_machine(self, name):
         self.environment = {"PATH": os.environ["PATH"], "HOME": str(self.out / name),
-                            "OUT": str(self.out)}
+                            "OUT": str(self.out), "TMPDIR": str(self.out)}
 
     def git(self, *arguments):
         subprocess.run(["git", "-c", "user.name=Test", "-c", "user.email=test@example.com",
@@ -119,6 +119,19 @@ class InRepository(unittest.TestCase):
         self.assertEqual(self.ran(), ["second", "third"])
         self.gate(0, "passes the gate")
         self.assertEqual(self.ran(), [])
+
+    def test_the_next_run_ends_the_daemons_that_a_step_left_and_frees_their_files(self):
+        (self.out / "also").write_text("""
+            mktemp >"$OUT/file"
+            setsid flock "$OUT/daemon" sleep 100 &
+            while flock --nonblock "$OUT/daemon" true; do sleep 0.02; done""")
+        self.gate(0, "passes the gate")
+        file = Path((self.out / "file").read_text().strip())
+        self.assertTrue(file.exists())
+
+        self.gate(0, "passes the gate")
+        self.assertFalse(file.exists())
+        subprocess.run(["flock", "--wait", "60", self.out / "daemon", "true"], check=True)
 
     def test_a_committed_record_resumes_on_another_machine(self):
         self.kill_in_second_step()
@@ -262,6 +275,7 @@ class Judging(unittest.TestCase):
     def test_a_step_is_ended_at_its_limit_and_a_starved_one_first_gets_the_machine(self):
         with tempfile.TemporaryDirectory() as folder, \
                 mock.patch.multiple(machine, CACHE=Path(folder), LOGS=Path(folder)), \
+                mock.patch.object(tempfile, "tempdir", folder), \
                 mock.patch.object(catalog, "STEP_MINUTES", 0.01):
             step = catalog.Step("a", "sleep 100", lane=catalog.Lane.BACKGROUND)
             own, runs = machine.Machine(catalog.Catalog([step], {}, []), dict(os.environ)), []
