@@ -94,6 +94,7 @@ pub fn run(options: Options, print: bool) -> Outcome {
 }
 
 fn phases(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
+    history.borrow_mut().osd_skew_ms_max = cluster.world.osd_skew_ms_max.clone();
     start(cluster)?;
     if cluster.world.options.erasure {
         crate::erasure::switch_on(cluster)?;

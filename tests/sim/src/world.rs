@@ -181,6 +181,8 @@ pub struct World<N> {
     clock_rng: Rng,
     /// By how much wall clocks are off, in milliseconds.
     skew_ms: BTreeMap<NodeId, i64>,
+    /// The most by which an OSD's wall clock has been off. The workloads share it.
+    pub osd_skew_ms_max: std::rc::Rc<std::cell::Cell<u64>>,
 }
 
 impl<N: Node> World<N> {
@@ -218,6 +220,7 @@ impl<N: Node> World<N> {
             drift_ppm_max: 0,
             clock_rng,
             skew_ms: BTreeMap::new(),
+            osd_skew_ms_max: Default::default(),
         }
     }
 
@@ -233,6 +236,9 @@ impl<N: Node> World<N> {
     /// A node's wall clock jumps, to be off by that much.
     pub fn skew(&mut self, id: NodeId, skew_ms: i64) {
         self.skew_ms.insert(id, skew_ms);
+        if matches!(id, NodeId::Osd(_)) {
+            self.osd_skew_ms_max.update(|most| most.max(skew_ms.unsigned_abs()));
+        }
         self.trace.note(self.now, format_args!("the wall clock of {id} is off by {skew_ms} ms"));
     }
 

@@ -64,6 +64,8 @@ pub struct History {
     compound: Objects<compound::Action, compound::Answer>,
     /// Calls on an index, by range.
     index: Objects<index::Action, index::Answer>,
+    /// The world's figure of the same name.
+    pub osd_skew_ms_max: std::rc::Rc<std::cell::Cell<u64>>,
     /// Directories, each with what it may hold.
     pub trees: Vec<(u64, Possible)>,
     /// The lifecycle rules so far, and the versions that each key may have.

@@ -16,6 +16,9 @@ use std::time::Duration;
 
 /// Others do not put a key so often in that time that the range forgets a request.
 const REMEMBERED: Duration = Duration::from_millis(100);
+/// A range knows a request for 15 minutes by its OSD's wall clock. Two clocks that are off by less
+/// than this cannot end that time early.
+const SKEW_MS_MAX: u64 = 7 * 60_000;
 
 /// What histories of ranges are called, as opposed to those of buckets.
 pub const PREFIX: &str = "range-";
@@ -76,7 +79,8 @@ impl IndexTask {
         if is_known && keeps_newest(range) && answer == Answer::Stored {
             let before = self.worker.clock.now();
             let again = self.perform(&object, &action).await.unwrap_or_default();
-            if self.worker.clock.now().since(before) < REMEMBERED {
+            let are_clocks_close = self.worker.history.borrow().osd_skew_ms_max.get() < SKEW_MS_MAX;
+            if are_clocks_close && self.worker.clock.now().since(before) < REMEMBERED {
                 answer = again;
             }
         }
