@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from catalog import Lane, Step
 from machine import Machine, Run, describe, say
 
-# One worker for each entry. With a third in the foreground, two cores would miss timeouts.
+# One worker for each entry.
 WORKERS = [Lane.FOREGROUND, Lane.FOREGROUND, Lane.BACKGROUND]
 POLL_SECONDS = 2
 
@@ -58,7 +58,7 @@ def run_steps(machine: Machine, steps: list[Step], minutes: int | None,
                 run = machine.run(step, lane)
                 if run.is_timeout and lane is Lane.BACKGROUND:
                     # The other steps may have had all the CPU, so this is no result yet.
-                    say(f"{step.name} had too little CPU, and runs again when it can run alone")
+                    say(f"{step.name} reached its limit beside other steps, and runs again alone")
                     queues.waiting[Lane.ALONE].append(step)
                 else:
                     keep(step, run)
