@@ -31,8 +31,11 @@ class Lane(Enum):
     """What else may run on the machine beside a step."""
 
     # It has timeouts, but most such steps mostly wait. So a second one runs beside it, unless both
-    # use the same thing, and so does one background step.
+    # use the same thing, and so does one step of each of the next two lanes.
     FOREGROUND = "foreground"
+    # It runs a cluster of several nodes, or an emulated machine. One of these is enough for two
+    # cores, and together they take longest, so they have their own queue from the start.
+    MACHINES = "machines"
     # Its result does not depend on how much CPU it gets, so it runs at the lowest priority.
     BACKGROUND = "background"
     # It measures pauses or counts instructions, and so needs an idle machine.

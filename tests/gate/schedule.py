@@ -9,7 +9,7 @@ from catalog import Lane, Step
 from machine import Machine, Run, describe, say
 
 # One worker for each entry.
-WORKERS = [Lane.FOREGROUND, Lane.FOREGROUND, Lane.BACKGROUND]
+WORKERS = [Lane.MACHINES, Lane.FOREGROUND, Lane.FOREGROUND, Lane.BACKGROUND]
 POLL_SECONDS = 2
 
 
@@ -49,7 +49,7 @@ class Queues:
 
 def run_steps(machine: Machine, steps: list[Step], minutes: int | None,
               keep: Callable[[Step, Run], None]) -> None:
-    """Run the foreground and background lanes side by side, and then what must run alone."""
+    """Run the lanes side by side, and then what must run alone."""
     queues = Queues(steps, minutes)
 
     def work(lane: Lane) -> None:
