@@ -45,12 +45,14 @@ const SPELLINGS: &str = "\
 Spellings:
   image      image:POOL/IMAGE, or image:POOL/NAMESPACE/IMAGE
   subvolume  subvolume:FS/NAME
-  bucket     bucket:POOL/BUCKET, or bucket:BUCKET in --pool, by default s3
+  bucket     bucket:POOL/BUCKET, or bucket:BUCKET in the pool s3
   duration   a whole number and ms, s, m, h, d or w, such as 90s or 7d
   rate       --bandwidth 50M or 50M/s for 50 MiB per second, or none
 
 You can omit `image:`, `subvolume:` and `bucket:` where the command implies the
-kind, as in `nacre image info rbd/db` or `nacre fs mount files/web /srv/web`.";
+kind, as in `nacre image info rbd/db` or `nacre fs mount files/web /srv/web`.
+The `s3` commands also take a bucket's pool as --pool. `explain s3` takes it only
+so, because it reads a slash as the start of a key.";
 
 /// Completes the help texts of [`Cli::command`], which the caller may have configured.
 pub fn documented(configure: fn(Command) -> Command) -> Command {

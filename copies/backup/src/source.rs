@@ -51,19 +51,19 @@ impl Source {
     pub(crate) fn renamed(&self, to: &str) -> anyhow::Result<Source> {
         let text = self.to_string();
         let (kind, _) = text.split_once(':').unwrap_or_default();
+        let name = to.strip_prefix(&format!("{kind}:")).unwrap_or(to);
 
         // Each pool has its own accounts, so a bucket that lands in another gets another owner.
         if let Source::Bucket { pool, .. } = self
             && pool != DEFAULT_S3_POOL
-            && !to.contains(['/', ':'])
+            && !name.contains(['/', ':'])
         {
             bail!(
-                "{self} is not in the pool {DEFAULT_S3_POOL}, so name the pool: --to {pool}/{to}"
+                "{self} is not in the pool {DEFAULT_S3_POOL}, so name the pool: --to {pool}/{name}"
             );
         }
 
         // A colon before the first slash ends a kind, because no pool or file system has one.
-        let name = to.strip_prefix(&format!("{kind}:")).unwrap_or(to);
         let has_other_kind = name.split('/').next().is_some_and(|first| first.contains(':'));
         let target = format!("{kind}:{name}").parse().ok().filter(|_| !has_other_kind);
         target.ok_or_else(|| {
@@ -136,12 +136,13 @@ mod tests {
             ("image:rbd/a", "image:rbd/b", "image:rbd/b"),
             ("bucket:a", "b", "bucket:s3/b"),
             ("bucket:cold/a", "cold/b", "bucket:cold/b"),
-            ("bucket:cold/a", "bucket:b", "bucket:s3/b"),
+            ("bucket:cold/a", "bucket:s3/b", "bucket:s3/b"),
         ] {
             assert_eq!(renamed(source, to).unwrap(), target.parse().unwrap());
         }
         for (source, to, error) in [
             ("bucket:cold/a", "b", "--to cold/b"),
+            ("bucket:cold/a", "bucket:b", "--to cold/b"),
             ("image:rbd/a", "subvolume:files/b", "the same kind"),
             ("image:rbd/a", "b", "the same kind"),
         ] {
