@@ -71,6 +71,8 @@ impl Round<'_> {
     /// Fails unless `disk`, one of the `disks` of `node`, is certainly no other driver's.
     pub async fn check_not_foreign(&self, node: &str, disk: &Disk, disks: &[Disk]) -> Result<()> {
         let (all, drivers) = (self.objects.kubernetes.within(""), csi::drivers(self.context.rook));
+        let labels =
+            self.labels.get(node).with_context(|| format!("{node} is not a known node"))?;
         let (mut own_claims, mut local, mut linked) = (BTreeSet::new(), None, None);
         let mut read_volume = |volume: &Value| {
             let spec = &volume["spec"];
@@ -79,7 +81,7 @@ impl Round<'_> {
                 crate::resources::scheduling::REQUIRED: spec["nodeAffinity"]["required"],
             }}))
             .is_ok_and(|rules: crate::resources::scheduling::Scheduling| {
-                rules.selects(node, &self.labels[node])
+                rules.selects(node, &labels)
             });
             let has_path = |it: &Disk| it.path == path || it.links.iter().any(|link| link == path);
             if drivers.contains(&text(&spec["csi"]["driver"])) {

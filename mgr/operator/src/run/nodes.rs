@@ -18,6 +18,20 @@ use crate::resources::{PlacementSpec, Toleration};
 
 const CONCURRENT_FETCHES_MAX: usize = 64;
 
+/// The labels of all nodes at one moment. They are kept as JSON text, like a [`Mirror`], because
+/// those of 5,000 nodes take more memory as parsed values than the rest of the operator.
+pub struct Labels(BTreeMap<String, Box<str>>);
+
+impl Labels {
+    pub fn get(&self, node: &str) -> Option<Value> {
+        serde_json::from_str(self.0.get(node)?).ok()
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (&String, Value)> {
+        self.0.keys().filter_map(|node| Some((node, self.get(node)?)))
+    }
+}
+
 pub struct Nodes {
     nodes: Rc<Mirror>,
     agents: Rc<Mirror>,
@@ -35,12 +49,12 @@ impl Nodes {
         }
     }
 
-    pub fn labels(&self) -> Result<BTreeMap<String, Value>> {
+    pub fn labels(&self) -> Result<Labels> {
         let mut all = BTreeMap::new();
-        self.nodes.visit(&mut |mut node| {
-            _ = all.insert(text(&node["name"]).to_owned(), node["labels"].take())
+        self.nodes.visit(&mut |node| {
+            all.insert(text(&node["name"]).to_owned(), node["labels"].to_string().into());
         })?;
-        Ok(all)
+        Ok(Labels(all))
     }
 
     /// Whether the affinity and the tolerations of one kind of daemon allow a node.

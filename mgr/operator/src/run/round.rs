@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::api::{Type, label};
 use super::environment::Environment;
-use super::nodes::Nodes;
+use super::nodes::{Labels, Nodes};
 use super::objects::Objects;
 use super::{Administration, secrets};
 use crate::planner::Desired;
@@ -40,8 +40,7 @@ pub struct Round<'a> {
     pub is_encrypted: bool,
     /// The view of `spec` that [`tune`](crate::render::tune) takes.
     pub tuning: Tuning,
-    /// The labels of each node.
-    pub labels: BTreeMap<String, Value>,
+    pub labels: Labels,
     /// The whole spec of each valid resource.
     pub specs: BTreeMap<(Kind, String), spec::Any>,
     /// The pools that those ask for, by name.

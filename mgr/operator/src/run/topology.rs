@@ -122,14 +122,14 @@ impl Round<'_> {
     fn misplaced_hosts(&self, report: &Report) -> Vec<(String, Location)> {
         let follows_labels = |host: &Placed| {
             let labels = self.labels.get(&host.node.name);
-            host.above.len() > 1 && labels.is_none_or(|it| location(it) == host.above)
+            host.above.len() > 1 && labels.is_none_or(|it| location(&it) == host.above)
         };
         let is_wanted = !has_users_pools(report)
             || hosts(report).any(follows_labels)
             || self.pools.values().any(|pool| pool.is_above_hosts() || pool.crush_root.is_some());
         let at_root = hosts(report).filter(|it| it.above.values().eq([ROOT]));
         let wanted = at_root.filter_map(|it| {
-            Some((it.node.name.clone(), location(self.labels.get(&it.node.name)?)))
+            Some((it.node.name.clone(), location(&self.labels.get(&it.node.name)?)))
         });
         wanted.filter(|(_, place)| place.len() > 1 && is_wanted && !self.is_stretched()).collect()
     }
@@ -138,7 +138,7 @@ impl Round<'_> {
     pub fn unused_labels(&self, report: &Report) -> Vec<String> {
         let placed = hosts(report).filter(|host| host.above.len() > 1 && !self.is_stretched());
         let line = |Placed { node, above }: &Placed| {
-            let mut wanted = location(self.labels.get(&node.name)?).into_iter();
+            let mut wanted = location(&self.labels.get(&node.name)?).into_iter();
             let (kind, name) =
                 wanted.find(|(kind, name)| kind != "root" && above.get(kind) != Some(name))?;
             Some(format!(
@@ -195,10 +195,10 @@ impl Round<'_> {
     /// What the planner needs to know of all this.
     pub fn layout(&self, seen: &Observed, report: Option<&Report>) -> Layout {
         let (spec, mut layout) = (self.spec, Layout::default());
-        for (node, labels) in &self.labels {
+        for (node, labels) in self.labels.iter() {
             let zone = self.zone_of(node);
             let allows =
-                |rules| self.nodes.allows(&self.context.spec.placement, &rules, node, labels);
+                |rules| self.nodes.allows(&self.context.spec.placement, &rules, node, &labels);
             layout
                 .no_monitors
                 .extend((!allows(spec.for_monitor(zone.as_deref()))).then(|| node.clone()));
@@ -275,7 +275,7 @@ impl Round<'_> {
         }
         for (name, place) in self.misplaced_hosts(report) {
             if let Some(why) =
-                self.labels.values().find_map(|other| clash(&place, &location(other)))
+                self.labels.iter().find_map(|(_, other)| clash(&place, &location(&other)))
             {
                 bail!("cannot use the labels of {name}: {why}");
             }
