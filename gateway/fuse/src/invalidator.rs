@@ -7,14 +7,14 @@
 
 use crate::Notifier;
 use crate::kernel::Release;
-use crate::notifier::are_any_outstanding;
+use crate::notifier::{are_any_outstanding, fail_if_mounted};
 use crate::progress::{is_blocked, is_observable, own_thread};
 use crate::protocol::notification;
 use crate::root::swap;
 use rustix::io::Errno;
 use std::cell::RefCell;
 use std::io;
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
@@ -99,7 +99,7 @@ fn invalidate(device: &OwnedFd, nodes: &[u64]) -> io::Result<()> {
         match rustix::io::write(device, &notification::inval_inode(node, -1, 0)) {
             // The kernel does not know the node, or the mount is gone.
             Ok(_) | Err(Errno::NOENT | Errno::NODEV | Errno::NOTCONN) => {}
-            Err(error) => return Err(error.into()),
+            Err(error) => return fail_if_mounted(device.as_fd(), error.into()),
         }
     }
     Ok(())

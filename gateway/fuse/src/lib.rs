@@ -38,7 +38,7 @@ pub use mount::{
     MountOptions, Unmount, Watchdog, is_read_only, mount, mount_file, mount_minor,
     mount_with_syncfs, open_device, unmount, unmount_file,
 };
-pub use notifier::Notifier;
+pub use notifier::{Notifier, fail_if_mounted};
 pub use progress::has_continued;
 pub use server::{Ended, Options, serve, serve_with_handoff};
 pub use write_back::WriteBackBarrier;

@@ -5,10 +5,11 @@
 //! threads of its own, as many as there is to wait for.
 
 use crate::protocol::notification;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use std::collections::VecDeque;
 use std::io;
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsFd as _, BorrowedFd};
 use std::panic::RefUnwindSafe;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -25,6 +26,21 @@ static OUTSTANDING: AtomicUsize = AtomicUsize::new(0);
 
 pub(crate) fn are_any_outstanding() -> bool {
     OUTSTANDING.load(Ordering::SeqCst) > 0
+}
+
+/// Passes on the error of a notification, unless its mount is gone and so caches nothing any more.
+///
+/// Recent kernels answer `EINVAL` then, as they do to a malformed message. The device shows which
+/// of the two it was.
+#[doc(hidden)]
+pub fn fail_if_mounted(device: BorrowedFd<'_>, error: io::Error) -> io::Result<()> {
+    if Errno::from_io_error(&error) != Some(Errno::INVAL) {
+        return Err(error);
+    }
+
+    let mut polled = [PollFd::new(&device, PollFlags::empty())];
+    poll(&mut polled, Some(&Timespec::default()))?;
+    if polled[0].revents().contains(PollFlags::ERR) { Ok(()) } else { Err(error) }
 }
 
 /// Sends notifications. A clone is another handle to the same threads, which end with the last one.
@@ -61,7 +77,10 @@ impl Notifier {
     /// For what is mounted with `device`, whether it is served yet or not.
     pub fn new(device: BorrowedFd<'_>) -> io::Result<Notifier> {
         let device = device.try_clone_to_owned()?;
-        Ok(Notifier::with_writer(move |message| Ok(rustix::io::write(&device, message).map(drop)?)))
+        Ok(Notifier::with_writer(move |message| {
+            let written = rustix::io::write(&device, message).map(drop);
+            written.or_else(|error| fail_if_mounted(device.as_fd(), error.into()))
+        }))
     }
 
     /// One whose threads call `write` to pass a message to the device.

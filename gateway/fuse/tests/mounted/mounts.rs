@@ -4,6 +4,7 @@ use super::{Mounted, PATIENCE, PROGRAM, end, run, start};
 use nacre_fuse::{Unmount, unmount};
 use std::fs;
 use std::io::ErrorKind;
+use std::os::fd::AsFd as _;
 use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
@@ -58,6 +59,20 @@ fn nobody_hangs_after_a_forced_unmount() {
     unmount(mounted.folder.path(), Unmount::Force).unwrap();
     assert!(!end(reader).success());
     assert_eq!(mounted.hear(), "Ok(Unmounted)");
+}
+
+#[test]
+fn a_notification_fails_only_while_there_is_a_mount() {
+    let folder = tempfile::tempdir().unwrap();
+    let device = nacre_fuse::mount(folder.path(), &Default::default()).unwrap();
+    let invalid = std::io::Error::from(rustix::io::Errno::INVAL);
+    let while_mounted = nacre_fuse::fail_if_mounted(device.as_fd(), invalid);
+
+    unmount(folder.path(), Unmount::Force).unwrap();
+    assert!(while_mounted.is_err());
+    let notifier = nacre_fuse::Notifier::new(device.as_fd()).unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    runtime.block_on(notifier.inval_attributes(1)).unwrap();
 }
 
 /// With `fusermount3`, which is setuid, and fusectl, where each connection belongs to its user.

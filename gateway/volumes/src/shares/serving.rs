@@ -218,7 +218,8 @@ impl Table {
         let (keeper, device) = (self.keeper.clone(), device.try_clone()?);
         Ok(Notifier::with_writer(move |message| {
             let directly = |_| rustix::io::write(&device, message).map(drop).map_err(Into::into);
-            keeper.write(device.as_fd(), message).unwrap_or_else(directly)
+            let written = keeper.write(device.as_fd(), message).unwrap_or_else(directly);
+            written.or_else(|error| nacre_fuse::fail_if_mounted(device.as_fd(), error))
         }))
     }
 
