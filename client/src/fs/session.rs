@@ -333,7 +333,12 @@ impl Mount {
                         Message::FsAttached(answer) => {
                             let text =
                                 format!("mds.{name} refuses this client: {}", answer.message);
-                            self.cluster.log(LogLevel::Error, text);
+                            // A server forgets a client when it hears its goodbye, and hangs up
+                            // on a sign of life that follows. That is no eviction.
+                            let is_leave = |asked: &Pending| matches!(asked.op, FsOp::Leave(_));
+                            if !self.pending.borrow().values().any(is_leave) {
+                                self.cluster.log(LogLevel::Error, text);
+                            }
                             *self.refusal.borrow_mut() = Some(answer.message);
                             return self.die(Errno(EIO));
                         }
