@@ -1,8 +1,9 @@
 variable "round" {}
 
 provider "aws" {
-  s3_use_path_style          = true
-  skip_requesting_account_id = true
+  s3_use_path_style           = true
+  skip_credentials_validation = true
+  skip_requesting_account_id  = true
   default_tags { tags = { "round${var.round}" = "yes" } }
 }
 
