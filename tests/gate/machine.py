@@ -28,8 +28,9 @@ NEED_MINUTES = 150
 NEED_NICENESS, BACKGROUND_NICENESS = 10, 19
 # The statuses of `timeout` at its limit, and if it had to kill.
 TIMED_OUT = (124, -signal.SIGKILL)
-# How our scripts, `./x test`, `uniq -c` and Python's `unittest -v` report a skipped test.
-SKIP = re.compile(r"^(?: +\d+ )?(?:skipped|SKIPPED)[: ].*|^.* \.\.\. skipped .*", re.MULTILINE)
+# How our scripts, `./x test`, `uniq -c` and Python's `unittest -v` report a skipped test. A script
+# may indent that line, and a Rust test may print it after its own name.
+SKIP = re.compile(r"^(?:[ \t]*(?:\d+ +)?|.* \.\.\. )(?:skipped|SKIPPED)[: ].*", re.MULTILINE)
 # How Rust's test programs, unittest and our scripts count their tests.
 COUNT = re.compile(r"^(?:test result: \w+\. |Ran )?(\d+) (?:passed[,;]|tests? in )", re.MULTILINE)
 

@@ -267,6 +267,8 @@ class Judging(unittest.TestCase):
                 ("test_a (web.A) ... skipped 'no browser'\n", Outcome.SKIPPED),
                 ("skipped tests/files: mounts: only root can mount\n", Outcome.SKIPPED),
                 ("      3 skipped: no such capability\n", Outcome.SKIPPED),
+                ("\tskipped: no tool\n", Outcome.SKIPPED),
+                ("test mounts ... skipped: no tool\n", Outcome.SKIPPED),
                 ("Ran 0 tests in 0.000s\n", Outcome.FAILED),
                 ("0 passed, 0 failed\n", Outcome.FAILED),
                 ("2 files were skipped: both empty\n", Outcome.PASSED)]:
