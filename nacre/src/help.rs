@@ -51,8 +51,8 @@ Spellings:
 
 You can omit `image:`, `subvolume:` and `bucket:` where the command implies the
 kind, as in `nacre image info rbd/db` or `nacre fs mount files/web /srv/web`.
-The `s3` commands also take a bucket's pool as --pool. `explain s3` takes it only
-so, because it reads a slash as the start of a key.";
+In the `s3` commands, --pool can name another pool for bucket:BUCKET. `explain s3`
+needs that, because it reads a slash as the start of a key.";
 
 /// Completes the help texts of [`Cli::command`], which the caller may have configured.
 pub fn documented(configure: fn(Command) -> Command) -> Command {
