@@ -94,7 +94,7 @@ class Step:
 class Catalog:
     steps: list[Step]
     needs: dict[str, Need]
-    # Prefixes of the paths of prose that no test reads.
+    # The files of prose that no test reads, and folders of such files with a final slash.
     prose: list[str]
 
     def select(self, names: list[str]) -> list[Step]:

@@ -14,7 +14,7 @@ from catalog import CACHE, ROOT, TARGET, BadInput, Catalog, Lane, Step, load
 from machine import Machine, Run, describe, say
 from record import RECORD, Outcome, Result
 from schedule import run_steps
-from sources import Sources
+from sources import Sources, stamp
 
 # These would make a suite test another binary, or only a part of its cases.
 NARROWING = ("NACRE_", "FOCUS", "ERASURE", "KEEP", "TEST_SECONDS", "PYTEST_", "ROCKSDB_",
@@ -35,6 +35,7 @@ class Gate:
     def __init__(self, catalog: Catalog) -> None:
         self.catalog = catalog
         self.sources = Sources(catalog)
+        self.stamps: dict[str, int] = {}
         self.writing = threading.Lock()
         self.results: dict[str, Result] = {}
         self.read()
@@ -52,15 +53,26 @@ class Gate:
             if time.time() - path.stat().st_mtime > COPY_DAYS * 86400:
                 path.unlink()
 
-        for step in self.catalog.steps:
-            copy = record.read(COPIES / self.sources.hash_of(step)).get(step.name)
-            if not copy:
-                continue
-            # A pass elsewhere does not undo a failure here, unless it came with a reason.
-            overrides = copy.outcome is Outcome.FAILED or AGAIN in copy.note
-            if self.is_due(step) or (overrides and AGAIN not in self.results[step.name].note):
+        for step in filter(self.is_due, self.catalog.steps):
+            if copy := self.copy_of(step):
                 self.results[step.name] = copy
+        self.adopt_failures()
         record.write(ROOT / RECORD, self.results)
+
+    def copy_of(self, step: Step) -> Result | None:
+        return record.read(COPIES / self.sources.hash_of(step)).get(step.name)
+
+    def adopt_failures(self) -> None:
+        """A pass elsewhere does not undo a failure here, unless it came with a reason."""
+        for step in self.catalog.steps:
+            copy = self.copy_of(step)
+            if not copy or self.is_due(step) or AGAIN in self.results[step.name].note:
+                continue
+            if copy.outcome is Outcome.FAILED or AGAIN in copy.note:
+                self.results[step.name] = copy
+
+    def watch_sources(self) -> None:
+        self.stamps = {path: stamp(path) for path in self.sources.files}
 
     def excuse(self, step: Step) -> str:
         """Return why the step is impossible, if it was skipped for a need that is listed so."""
@@ -84,10 +96,16 @@ class Gate:
 
     def keep(self, step: Step, run: Run, reason: str) -> None:
         now = Sources(load())
-        if now.hash_of(step) != self.sources.hash_of(step):
-            changed = ", ".join(now.uncommitted[:5]) or f"the commit is now {now.commit}"
+        # An edit that was undone leaves the hash as it was, but a step or a build may have seen it.
+        touched = [path for path, before in self.stamps.items() if stamp(path) != before]
+        if touched or now.hash_of(step) != self.sources.hash_of(step):
+            changed = ", ".join((touched or now.uncommitted)[:5]) or f"new commit {now.commit}"
             raise BadInput(f"the sources changed while {step.name} ran ({changed}), so its result"
                            " is not recorded. Edit in another checkout while the gate runs")
+
+        if run.outcome is Outcome.SKIPPED and self.state(step) == Outcome.FAILED.value:
+            # The step has not been tested again, and a later run must not take it for untried.
+            return
 
         notes = [run.note, reason and f"{AGAIN}: {reason}"]
         result = Result(run.outcome, self.sources.hash_of(step), self.sources.commit,
@@ -129,6 +147,7 @@ def release(catalog: Catalog, options: argparse.Namespace) -> bool:
     named = catalog.select(options.names)
     gate = Gate(catalog)
     if options.status:
+        gate.adopt_failures()
         return gate.report(named)
 
     if gate.sources.uncommitted:
@@ -139,6 +158,8 @@ def release(catalog: Catalog, options: argparse.Namespace) -> bool:
                    if not name.startswith(NARROWING)}
     # A build in another checkout would replace the programs under test in the usual directory.
     machine = Machine(catalog, environment | {"CARGO_TARGET_DIR": f"{TARGET}-gate"})
+    machine.own_target()
+    gate.watch_sources()
     gate.adopt_copies()
 
     if options.again is None:
@@ -170,7 +191,7 @@ def suites(catalog: Catalog, options: argparse.Namespace) -> bool:
 
 def _minutes(text: str) -> int:
     if not (text.isdecimal() and int(text)):
-        raise argparse.ArgumentTypeError(f"'{text}' is not a positive number of minutes")
+        raise argparse.ArgumentTypeError(f"'{text}' is not a positive whole number of minutes")
     return int(text)
 
 
@@ -193,7 +214,7 @@ def _parser() -> argparse.ArgumentParser:
     mode("--status", action="store_true", help="run nothing, and judge the record")
     mode("--minutes", type=_minutes, metavar="M", help="start no step after M minutes")
     mode("--again", metavar="REASON",
-         help="run a failed step again after a fault of the machine; the record keeps the reason")
+         help="run the failed step NAME again after a fault of the machine, and record why")
     return parser
 
 

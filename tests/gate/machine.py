@@ -31,6 +31,7 @@ TIMED_OUT = (124, -signal.SIGKILL)
 # How our scripts, `./x test`, `uniq -c` and Python's `unittest -v` report a skipped test. A script
 # may indent that line, and a Rust test may print it after its own name.
 SKIP = re.compile(r"^(?:[ \t]*(?:\d+ +)?|.* \.\.\. )(?:skipped|SKIPPED)[: ].*", re.MULTILINE)
+COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 # How Rust's test programs, unittest and our scripts count their tests.
 COUNT = re.compile(r"^(?:test result: \w+\. |Ran )?(\d+) (?:passed[,;]|tests? in )", re.MULTILINE)
 
@@ -70,6 +71,7 @@ def judge(step: Step, status: int, output: str) -> tuple[Outcome, str]:
     if status:
         return Outcome.FAILED, f"exit status {status}"
 
+    output = COLOUR.sub("", output)
     for line in SKIP.findall(output):
         if not any(text in line for text in step.may_skip):
             return Outcome.SKIPPED, line[:160]
@@ -129,6 +131,12 @@ class Machine:
         with suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)
         return status
+
+    def own_target(self) -> None:
+        """Take over the target directory now, because that changes the times of source files."""
+        log = log_of("own-target")
+        if self._shell("xtask/own-target", log, self.environment):
+            raise OSError(f"cannot take over the target directory: see {log}")
 
     def _install(self, name: str, packages: list[str]) -> None:
         log = log_of(f"packages-{name}")

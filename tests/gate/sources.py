@@ -23,6 +23,14 @@ def git(*arguments: str) -> str:
     return done.stdout
 
 
+def stamp(path: str) -> int:
+    """Return when a file last changed, which no program can set back, or 0 if it is gone."""
+    try:
+        return (ROOT / path).lstat().st_ctime_ns
+    except FileNotFoundError:
+        return 0
+
+
 def _crates_of_simulator() -> set[str]:
     """Return the folders of the simulator and of every crate of ours that it or its tests use."""
     shared = read_toml(ROOT / "Cargo.toml")["workspace"]["dependencies"]
@@ -65,7 +73,8 @@ class Sources:
         self.files |= dict.fromkeys(self.uncommitted, "uncommitted")
 
     def _is_source(self, path: str) -> bool:
-        return path != RECORD and not path.startswith(tuple(self.catalog.prose))
+        folders = tuple(name for name in self.catalog.prose if name.endswith("/"))
+        return path not in (RECORD, *self.catalog.prose) and not path.startswith(folders)
 
     def _digest(self, paths: list[str]) -> str:
         # The table is left out, because each step's hash has that step's own part of it.

@@ -59,6 +59,8 @@ class InRepository(unittest.TestCase):
                         ignore=shutil.ignore_patterns("record.txt", "__pycache__"))
         for name in "shop", "also", "ran":
             (self.out / name).touch()
+        (self.checkout / "xtask").mkdir()
+        (self.checkout / "xtask/own-target").symlink_to("/bin/true")
         self.use_machine("one")
         self.git("init", "-q")
         self.commit(FILES)
@@ -169,6 +171,15 @@ class InRepository(unittest.TestCase):
         self.use_machine("two")
         self.gate(0, "passes the gate")
         self.use_machine("one")
+        self.gate(1, "failed +second", "--status")
+        self.gate(1, "failed +second")
+
+    def test_a_second_attempt_that_is_skipped_leaves_the_failure(self):
+        (self.out / "also").write_text("false")
+        self.gate(1, "failed +second")
+        (self.out / "also").write_text("echo 'skipped: no tool'")
+        self.gate(1, "1 failed", "--again", "luck", "second")
+        (self.out / "also").write_text("")
         self.gate(1, "failed +second")
 
     def test_the_record_keeps_the_reason_of_a_second_attempt(self):
@@ -206,10 +217,10 @@ class InRepository(unittest.TestCase):
         self.commit({"README.md": "other prose\n"})
         self.gate(0, "3 passed", "--status")
 
-        self.write({"new file": ""})
-        self.gate(1, "3 stale(.|\n)*Not committed: new file", "--status")
-        self.gate(2, "commit or remove the changes in new file")
-        (self.checkout / "new file").unlink()
+        self.write({"README.md new": ""})
+        self.gate(1, "3 stale(.|\n)*Not committed: README.md new", "--status")
+        self.gate(2, "commit or remove the changes in README.md new")
+        (self.checkout / "README.md new").unlink()
         self.git("update-index", "--assume-unchanged", "product")
         self.gate(1, "Not committed: product", "--status")
         self.git("update-index", "--no-assume-unchanged", "product")
@@ -229,6 +240,9 @@ class InRepository(unittest.TestCase):
         self.gate(2, r"the sources changed while second ran \(product\)")
         self.git("checkout", "-q", "product")
         self.gate(1, "not run +second", "--status")
+
+        (self.out / "also").write_text("echo more >>product; git checkout -q product")
+        self.gate(2, r"the sources changed while second ran \(product\)")
 
     def test_naming_steps_or_another_binary_proves_nothing(self):
         self.environment["NACRE_BIN"] = "/bin/true"
@@ -267,7 +281,7 @@ class Judging(unittest.TestCase):
                 ("test_a (web.A) ... skipped 'no browser'\n", Outcome.SKIPPED),
                 ("skipped tests/files: mounts: only root can mount\n", Outcome.SKIPPED),
                 ("      3 skipped: no such capability\n", Outcome.SKIPPED),
-                ("\tskipped: no tool\n", Outcome.SKIPPED),
+                ("\t\x1b[33mskipped: no tool\n", Outcome.SKIPPED),
                 ("test mounts ... skipped: no tool\n", Outcome.SKIPPED),
                 ("Ran 0 tests in 0.000s\n", Outcome.FAILED),
                 ("0 passed, 0 failed\n", Outcome.FAILED),
