@@ -18,13 +18,14 @@ use crate::resources::{PlacementSpec, Toleration};
 
 const CONCURRENT_FETCHES_MAX: usize = 64;
 
-/// The labels of all nodes at one moment. They are kept as JSON text, like a [`Mirror`], because
-/// those of 5,000 nodes take more memory as parsed values than the rest of the operator.
-pub struct Labels(BTreeMap<String, Box<str>>);
+/// The labels of all nodes at one moment. They stay in the texts of the [`Mirror`], because those
+/// of 5,000 nodes take more memory as parsed values than the rest of the operator.
+pub struct Labels(BTreeMap<String, Rc<str>>);
 
 impl Labels {
     pub fn get(&self, node: &str) -> Option<Value> {
-        serde_json::from_str(self.0.get(node)?).ok()
+        let mut node: Value = serde_json::from_str(self.0.get(node)?).ok()?;
+        Some(node["labels"].take())
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&String, Value)> {
@@ -51,8 +52,8 @@ impl Nodes {
 
     pub fn labels(&self) -> Result<Labels> {
         let mut all = BTreeMap::new();
-        self.nodes.visit(&mut |node| {
-            all.insert(text(&node["name"]).to_owned(), node["labels"].to_string().into());
+        self.nodes.visit_texts(&mut |json, node| {
+            all.insert(text(&node["name"]).to_owned(), json.clone());
         })?;
         Ok(Labels(all))
     }

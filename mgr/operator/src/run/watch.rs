@@ -31,7 +31,7 @@ pub struct Watches {
 pub struct Mirror {
     of: Type,
     /// `None` while the watch is interrupted.
-    objects: RefCell<Option<BTreeMap<String, Box<str>>>>,
+    objects: RefCell<Option<BTreeMap<String, Rc<str>>>>,
 }
 
 impl Mirror {
@@ -42,10 +42,15 @@ impl Mirror {
 
     /// Fails unless the mirror is complete.
     pub fn visit(&self, visit: &mut dyn FnMut(Value)) -> Result<()> {
+        self.visit_texts(&mut |_, object| visit(object))
+    }
+
+    /// Like [`Self::visit`], with the text of each object, which costs nothing to keep.
+    pub fn visit_texts(&self, visit: &mut dyn FnMut(&Rc<str>, Value)) -> Result<()> {
         let objects = self.objects.borrow();
         let incomplete = || format!("the list of {}s is not complete yet", self.of.kind());
         for object in objects.as_ref().with_context(incomplete)?.values() {
-            visit(serde_json::from_str(object)?);
+            visit(object, serde_json::from_str(object)?);
         }
         Ok(())
     }
@@ -68,7 +73,7 @@ impl Watches {
     pub fn mirror(&self, of: Type, labels: &str, reduce: fn(&Value) -> Value) -> Rc<Mirror> {
         let mirror = Rc::new(Mirror { of, objects: RefCell::default() });
         let (shared, mut listed) = (mirror.clone(), BTreeMap::new());
-        let compact = move |object: &DynamicObject| -> Box<str> {
+        let compact = move |object: &DynamicObject| -> Rc<str> {
             reduce(&json!(object)).to_string().as_str().into()
         };
         let handle = move |event: Event<DynamicObject>| {
