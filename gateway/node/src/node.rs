@@ -412,7 +412,7 @@ impl Node {
         if let Some(mapping) = Mapping::find(volume, &device.path())? {
             mapping.close().await?;
         }
-        if let Some(view) = view_of(&device.path())? {
+        if let Some(view) = own_view(&device)? {
             view.detach().await?;
         }
         device.detach().await?;
@@ -439,7 +439,7 @@ impl Node {
             attached.abort();
             (attached.device.clone(), attached.place.file())
         };
-        let view = view_of(&device.path())?;
+        let view = own_view(&device)?;
         device.force_detach(file).await?;
         if let Some(mapping) = Mapping::find(volume, &device.path())? {
             mapping.close_later().await?;
@@ -588,6 +588,12 @@ impl Node {
             tracing::warn!("requests are still in flight: the next daemon retries them");
         }
     }
+}
+
+/// The read-only view of a device. If somebody has taken the device away, a view at its number
+/// belongs to another volume.
+fn own_view(device: &BlockDevice) -> Result<Option<BlockDevice>, Refusal> {
+    if device.is_there() { view_of(&device.path()) } else { Ok(None) }
 }
 
 /// Refuses while the node of a device, or of its read-only view, is bind-mounted. The node would
