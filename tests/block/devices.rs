@@ -404,7 +404,13 @@ fn listed_images_are_mapped_again_after_a_power_cut() -> Result<()> {
     assert_eq!(fs::read_to_string(mnt.join("file"))?, "kept");
     says(&fails(&mut all(&host, "unmap-all"))?, &["rbd/db", "in use"])?;
     umount()?;
-    run(&mut all(&host, "unmap-all"))?;
+    run(&mut all(&host, "map-all"))?;
+    // Like a slow probe by udev, this outlasts the wait of a single unmap.
+    let probe = fs::File::open(host.link("rbd/held"))?;
+    let mut unmapping = Process::start(&mut all(&host, "unmap-all"), &log)?;
+    wait_for("the other images", TIMEOUT, || Ok(host.mapped()?.len() == 1))?;
+    drop(probe);
+    assert!(unmapping.0.wait()?.success(), "{}", fs::read_to_string(&log)?);
     assert!(host.mapped()?.is_empty());
 
     fs::write(&list, "rbd/absent\nrbd/golden readonly\nrbd/db\n")?;

@@ -17,6 +17,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 const RETRY_PERIOD: Duration = Duration::from_secs(1);
+/// How long `unmap-all` tries again, because udev and others open devices for a moment. Nobody repeats
+/// it at a shutdown, where systemd allows 90 s.
+const UNMAP_WAIT: Duration = Duration::from_secs(15);
 
 #[derive(Args)]
 pub struct ListArgs {
@@ -122,14 +125,24 @@ pub fn map_all(context: &Context, args: &MapAllArgs) -> anyhow::Result<()> {
 }
 
 pub fn unmap_all(args: &ListArgs) -> anyhow::Result<()> {
+    let deadline = Instant::now() + UNMAP_WAIT;
     let mut failures: Vec<String> = Vec::new();
-    for Entry { image, .. } in read_list(&args.file, &mut failures)? {
-        match ask(&args.node.socket(), &Ask::Detach { volume: image.to_string() }) {
-            Err(error) if is_absent(&error) && !args.node.has_devices() => {}
-            Ok(Err(refusal)) if refusal.kind == Kind::NotFound => {}
-            answer => {
-                failures.extend(told(answer).err().map(|error| format!("{image}: {error:#}")))
+    let mut pending = read_list(&args.file, &mut failures)?;
+    while !pending.is_empty() {
+        pending.retain(|Entry { image, .. }| {
+            match ask(&args.node.socket(), &Ask::Detach { volume: image.to_string() }) {
+                Err(error) if is_absent(&error) && !args.node.has_devices() => {}
+                Ok(Err(refusal)) if refusal.kind == Kind::NotFound => {}
+                answer => match told(answer) {
+                    Ok(_) => {}
+                    Err(error) if is_transient(&error) && Instant::now() < deadline => return true,
+                    Err(error) => failures.push(format!("{image}: {error:#}")),
+                },
             }
+            false
+        });
+        if !pending.is_empty() {
+            std::thread::sleep(RETRY_PERIOD);
         }
     }
     ensure!(failures.is_empty(), "not unmapped:\n  {}", failures.join("\n  "));
