@@ -2,6 +2,7 @@
 //!
 //! Only a host that is directly below the root is moved, so an administrator's hierarchy stays.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, bail};
@@ -273,10 +274,11 @@ impl Round<'_> {
             cluster.ask(&stretch).await.context("cannot set up the two sites")?;
             tracing::info!("action: set up the sites {} and {}", stretch.first, stretch.second);
         }
+        let places = LazyCell::new(|| {
+            BTreeSet::from_iter(self.labels.iter().map(|(_, labels)| location(&labels)))
+        });
         for (name, place) in self.misplaced_hosts(report) {
-            if let Some(why) =
-                self.labels.iter().find_map(|(_, other)| clash(&place, &location(&other)))
-            {
+            if let Some(why) = places.iter().find_map(|other| clash(&place, other)) {
                 bail!("cannot use the labels of {name}: {why}");
             }
             let moved =
