@@ -79,7 +79,7 @@ impl Mixed<'_> {
 
     fn protected(&self) -> Result<()> {
         self.current(&["snap protect rbd/safe@s", "clone rbd/safe@s rbd/child"])?;
-        self.old_refuses(&["snap rm rbd/safe@s", "rm rbd/safe"])?;
+        self.old_refuses(&["snap rm rbd/safe@s", "rm rbd/safe --yes"])?;
         self.old_reads("rbd/child")?;
         self.current(&["trash mv rbd/safe"])?;
         self.old_refuses(&["trash rm rbd/safe --yes"])?;
@@ -89,7 +89,7 @@ impl Mixed<'_> {
 
     fn cloned_and_grouped(&self) -> Result<()> {
         self.current(&["clone rbd/gold@s far/a", "clone rbd/gold@s far/b"])?;
-        self.old(&["info far/b", "rm far/a", "snap rm rbd/gold@s", "rm rbd/gold"])?;
+        self.old(&["info far/b", "rm far/a --yes", "snap rm rbd/gold@s", "rm rbd/gold --yes"])?;
         self.old_reads("far/b")?;
         self.old(&["flatten far/b"])?;
         self.old_reads("far/b")?;
@@ -97,7 +97,7 @@ impl Mixed<'_> {
         self.current(&["group create far/g", "group add far/g rbd/member"])?;
         self.current(&["group snap create far/g@s", "meta set rbd/member key value"])?;
         self.old(&["resize rbd/member --size 4K --allow-shrink", "snap rm rbd/member@s"])?;
-        says(&fails(&mut self.old_command("rm rbd/member"))?, &["snapshots"])?;
+        says(&fails(&mut self.old_command("rm rbd/member --yes"))?, &["snapshots"])?;
         self.current(&["group snap rollback far/g@s", "meta get rbd/member key"])?;
         self.old_reads("rbd/member")
     }
