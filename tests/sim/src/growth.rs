@@ -162,7 +162,7 @@ impl Growth<'_> {
     fn add_host(&mut self) -> Checked {
         let host = self.hosts;
         let add = mon::Add { name: mon_name(host), address: format!("10.0.0.{host}:6789") };
-        let monmap = self.insist(add)?.monmap().ok_or("a malformed monmap")?;
+        let monmap = self.add_monitor(add)?.monmap().ok_or("a malformed monmap")?;
         self.cluster.add_mon(host, &monmap);
         let (osd, uuid) = (osd_of(host), format!("disk-of-{host}"));
         self.insist(osd::New { uuid: uuid.clone(), id: Some(word(osd)) })?;
@@ -170,6 +170,22 @@ impl Growth<'_> {
         self.hosts += 1;
         self.cluster.mons = self.hosts;
         Ok(())
+    }
+
+    /// If a power cut takes the answer, the monmap has a monitor that nobody has started. A restarted
+    /// quorum waits 10 s for that one, and the drill's next cut always comes sooner.
+    fn add_monitor(&mut self, add: mon::Add) -> Checked<<mon::Add as Command>::Answer> {
+        if self.beside.is_some() {
+            return self.insist(add);
+        }
+        if let Ok(answer) = self.ask(add.clone())? {
+            return Ok(answer);
+        }
+
+        self.pause_faults()?;
+        let answer = self.insist(add);
+        self.resume_faults();
+        answer
     }
 
     fn remove_two_hosts(&mut self, allow_shared_hosts: bool) -> Checked {
