@@ -34,7 +34,7 @@ class Lane(Enum):
     # use the same thing, and so does one step of each of the next two lanes.
     FOREGROUND = "foreground"
     # It runs a cluster of several nodes, or an emulated machine. One of these is enough for two
-    # cores, and together they take longest, so they have their own queue from the start.
+    # cores. They have their own queue, so that they do not all wait until the end of a pass.
     MACHINES = "machines"
     # Its result does not depend on how much CPU it gets, so it runs at the lowest priority.
     BACKGROUND = "background"
