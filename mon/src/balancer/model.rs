@@ -75,6 +75,11 @@ impl Osd {
     pub fn ratio(&self, more: f64) -> f64 {
         (self.load + more).max(0.0) / self.goal
     }
+
+    /// Bytes that it can still take before it refuses to receive replicas.
+    pub fn room_to_backfillfull(&self) -> f64 {
+        self.room + self.reserve
+    }
 }
 
 pub(super) struct Model<'a> {

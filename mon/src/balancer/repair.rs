@@ -2,6 +2,7 @@
 
 use super::model::{Freedom, Model, Pg};
 use nacre_types::{OsdId, PgId};
+use std::cmp::Reverse;
 
 /// Suitable OSDs that are compared for one replica.
 const CANDIDATES: usize = 8;
@@ -25,12 +26,15 @@ impl Model<'_> {
                 self.remove(at, osd);
             }
         }
+
+        let mut added = Vec::new();
         for at in work {
             let offered = crush(self.pgs[at].id);
             while self.pgs[at].members.len() < self.rules[self.pgs[at].rule].width
                 && let Some(osd) = self.destination(&self.pgs[at], None, &offered)
             {
                 self.add(at, osd);
+                added.push((at, osd));
             }
             for from in self.pgs[at].members.clone() {
                 let pg = &self.pgs[at];
@@ -42,6 +46,34 @@ impl Model<'_> {
                     self.remove(at, from);
                     self.add(at, to);
                 }
+            }
+        }
+
+        added.retain(|&(at, osd)| {
+            let pg = &self.pgs[at];
+            pg.bytes > 0.0 && pg.joining().any(|joining| joining == osd)
+        });
+        if added.iter().any(|&(_, osd)| self.osd(osd).room_to_backfillfull() < 0.0) {
+            self.repack(added);
+        }
+    }
+
+    /// Places new replicas again, the largest first, each on the OSD with the most room. Choosing
+    /// by CRUSH and by goals has overfilled an OSD, whose rebuild would stop. This is the packing
+    /// by which [`shortfall`](super::headroom::Headroom::shortfall) let the lost OSD be marked out.
+    fn repack(&mut self, mut added: Vec<(usize, OsdId)>) {
+        added.iter().for_each(|&(at, osd)| self.remove(at, osd));
+        added.sort_by_key(|&(at, _)| Reverse((self.pgs[at].bytes as u64, self.pgs[at].id)));
+
+        for (at, _) in added {
+            let (pg, room) = (&self.pgs[at], |id| self.osd(id).room_to_backfillfull());
+            let rule = &self.rules[pg.rule];
+            let osds = rule.leaves().map(|(osd, _)| osd);
+            let roomiest = osds
+                .filter(|&osd| self.takes_part(osd) && rule.admits(&pg.members, None, osd))
+                .max_by(|&a, &b| room(a).total_cmp(&room(b)));
+            if let Some(osd) = roomiest.or_else(|| self.destination(pg, None, &[])) {
+                self.add(at, osd);
             }
         }
     }

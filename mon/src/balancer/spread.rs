@@ -148,7 +148,7 @@ impl Model<'_> {
             .max(destination.goal * (1.0 - tolerance) - destination.load);
         let harmless = (source.load - source.goal * (1.0 - tolerance))
             .min(destination.goal * (1.0 + tolerance) - destination.load);
-        let is_backfillfull = source.room + source.reserve < 0.0;
+        let is_backfillfull = source.room_to_backfillfull() < 0.0;
         let room = destination.room + if is_backfillfull { destination.reserve } else { 0.0 };
         let rank = |at: usize| {
             let pg = &self.pgs[at];

@@ -36,10 +36,14 @@ pub fn shape(options: Options) -> Options {
     }
 }
 
-pub(crate) fn fullest_percent(cluster: &mut SimCluster) -> u64 {
+fn percents(cluster: &mut SimCluster) -> Vec<u64> {
     let osds = cluster.world.nodes.values_mut().filter_map(|slot| slot.node.osd());
     let usages = osds.map(|node| node.osd().store().usage());
-    usages.map(|usage| usage.used_bytes * 100 / usage.total_bytes).max().unwrap_or(100)
+    usages.map(|usage| usage.used_bytes * 100 / usage.total_bytes).collect()
+}
+
+pub(crate) fn fullest_percent(cluster: &mut SimCluster) -> u64 {
+    percents(cluster).into_iter().max().unwrap_or(100)
 }
 
 fn write(cluster: &mut SimCluster, name: String, bytes: usize) -> Result<(), String> {
@@ -77,10 +81,11 @@ pub fn run(cluster: &mut SimCluster) -> Result<(), String> {
     if is_in && !checks.contains_key("RECOVERY_NO_ROOM") {
         return Err(format!("dead disk: {lost} is not rebuilt, and health does not say why"));
     }
-    if let percent @ 90.. = fullest_percent(cluster)
+    if fullest_percent(cluster) >= 90
         && !cluster.run_while(5 * LIMIT, |cluster| !cluster.is_clean())
     {
-        return Err(format!("dead disk: the rebuild has stopped with a disk at {percent} %"));
+        let percents = percents(cluster);
+        return Err(format!("dead disk: the rebuild has stopped with disks at {percents:?} %"));
     }
     if is_in && rng.chance(1, 2) {
         cluster.world.mark("dead disk: marked out by hand");
