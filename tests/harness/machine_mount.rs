@@ -21,11 +21,23 @@ pub struct Mount {
 impl Mount {
     /// Mounts at `mnt`, and logs to `mount.log`.
     pub fn start(machines: &mut Machines, timeout: Duration) -> Result<Mount> {
-        machines.types("1", "mkdir -p mnt")?;
-        let line = "exec nacre --cluster files.nacre fs mount files mnt --foreground";
-        let process = Process::start(&mut machines.shell("1", line), &machines.path("mount.log"))?;
-        let mount = Mount { dir: machines.path("mnt"), _process: process };
-        wait_for("the mount", timeout, || machines.types("1", "mountpoint mnt").map(|_| true))?;
+        Mount::start_at(machines, "mnt", "", timeout)
+    }
+
+    /// The same at another folder, and with more options of `fs mount`.
+    pub fn start_at(
+        machines: &mut Machines,
+        dir: &str,
+        options: &str,
+        timeout: Duration,
+    ) -> Result<Mount> {
+        machines.types("1", &format!("mkdir -p {dir}"))?;
+        let line =
+            format!("exec nacre --cluster files.nacre fs mount files {dir} --foreground {options}");
+        let process = Process::start(&mut machines.shell("1", &line), &machines.path("mount.log"))?;
+        let mount = Mount { dir: machines.path(dir), _process: process };
+        let is_mounted = format!("mountpoint {dir}");
+        wait_for("the mount", timeout, || machines.types("1", &is_mounted).map(|_| true))?;
         Ok(mount)
     }
 }

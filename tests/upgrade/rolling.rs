@@ -15,6 +15,9 @@ use std::time::Duration;
 
 const HOSTS: [&str; 3] = ["1", "2", "3"];
 
+/// A mount's cached names time out within its lease of 3 s. The rest is for attaching.
+const LEASE_AND_ATTACHMENT: Duration = Duration::from_millis(3_500);
+
 const SERVERS: &str = "
     nacre mds create a --dir h1/mds.a --address 127.0.1.1:6900
     nacre mds create b --dir h2/mds.b --address 127.0.1.2:6900";
@@ -36,8 +39,15 @@ fn install(machines: &mut Machines) -> Result<()> {
     wait_for("health", TIMEOUT, || Ok(machines.types("1", "nacre health")?.contains("HEALTH_OK")))
 }
 
-/// Returns the longest that a request has waited.
-fn upgrade_under_load(old: &Release) -> Result<Duration> {
+/// The longest that a request has waited.
+struct Waits {
+    /// In a mount whose kernel caches names. To attach to another metadata server, it must expire
+    /// them. A call that waits for that server locks its directory, so they time out instead.
+    caching_mount: Duration,
+    others: Duration,
+}
+
+fn upgrade_under_load(old: &Release) -> Result<Waits> {
     let mut machines = Machines::new(&old.program, "127.0.1")?;
     install(&mut machines)?;
     std::os::unix::fs::symlink(nacre(), machines.path("nacre"))?;
@@ -50,11 +60,16 @@ fn upgrade_under_load(old: &Release) -> Result<Duration> {
     })?;
     machines.types("1", "nacre fs create files")?;
     let mount = Mount::start(&mut machines, TIMEOUT)?;
+    // No mount of 0.1.0 caches names.
+    let options = if old.level > 1 { "--no-metadata-cache" } else { "" };
+    let uncached = Mount::start_at(&mut machines, "uncached", options, TIMEOUT)?;
+    let dirs = [mount.dir.join("first"), uncached.dir.join("second")];
+    dirs.iter().try_for_each(std::fs::create_dir)?;
     let nacre_on_h1 =
         |args: &[&str]| machines.shell("1", &format!("exec nacre {}", args.join(" ")));
     let s3 = Gateway::of(machines.path(""), nacre_on_h1)?;
-    let (objects, files) = (s3.start_load()?, FileWriter::start(mount.dir.clone()));
-    files.wait_progress()?;
+    let (objects, files) = (s3.start_load()?, dirs.clone().map(FileWriter::start));
+    files.iter().try_for_each(FileWriter::wait_progress)?;
     let writer = Writer::start(socket.clone(), "rbd/vm1", 16_384, 4, None);
     writer.wait_writes(100, TIMEOUT)?;
     for (host, line) in lines_of(include_str!("../../docs/operations/upgrade.md")) {
@@ -62,13 +77,15 @@ fn upgrade_under_load(old: &Release) -> Result<Duration> {
         let line = line.replace("apt install ./nacre.deb", "install -m 755 nacre /usr/bin/nacre");
         machines.types(host, &line)?;
         writer.wait_writes(10, TIMEOUT)?;
-        files.wait_progress()?;
+        files.iter().try_for_each(FileWriter::wait_progress)?;
     }
-    let (known, (count, slowest_file)) = (writer.stop(), files.stop());
-    let longest = [known.stall_max, slowest_file?, s3.stop_load(objects)?];
+    let (known, [first, second]) = (writer.stop(), files.map(FileWriter::stop));
+    let (caching_mount, longest) = (first.1?, [known.stall_max, second.1?, s3.stop_load(objects)?]);
     println!("the longest block write, file and S3 request took {longest:?}");
-    verify_files(&mount.dir, count)?;
-    machines.types("1", "nacre fs umount mnt")?;
+    println!("the longest file of the mount with default options took {caching_mount:?}");
+    verify_files(&dirs[0], first.0)?;
+    verify_files(&dirs[1], second.0)?;
+    machines.types("1", "nacre fs umount mnt; nacre fs umount uncached")?;
     ensure!(known.errors.is_empty(), "{:?}", known.errors);
     verify(&socket, "rbd/vm1", &known)?;
     says(&machines.types("1", "nacre versions")?, &[&format!("cluster level {}", Level::NEWEST)])?;
@@ -77,7 +94,7 @@ fn upgrade_under_load(old: &Release) -> Result<Duration> {
         ensure!(text.matches("[[mon]]").count() == 3, "{file} does not list all monitors");
     }
     restarts_take_turns_and_wait_for_a_machine_that_is_down(&mut machines)?;
-    Ok(longest.into_iter().max().unwrap_or_default())
+    Ok(Waits { caching_mount, others: longest.into_iter().max().unwrap_or_default() })
 }
 
 fn restarts_take_turns_and_wait_for_a_machine_that_is_down(machines: &mut Machines) -> Result<()> {
@@ -125,14 +142,18 @@ fn the_upgrade_page_works_and_no_client_sees_an_error() -> Result<()> {
 
 #[test]
 #[ignore = "a measurement: needs the release binary and an idle machine"]
-fn no_request_waits_for_more_than_two_seconds() -> Result<()> {
+fn no_request_waits_for_more_than_two_seconds_or_a_mounts_lease() -> Result<()> {
     let _alone = alone();
     if !can_mount() {
         return Ok(());
     }
     releases::for_each_compatible(|old| {
-        let longest = upgrade_under_load(old)?;
-        ensure!(longest <= Duration::from_secs(2), "a request waited for {longest:?}");
+        let Waits { caching_mount, others } = upgrade_under_load(old)?;
+        ensure!(others <= Duration::from_secs(2), "a request waited for {others:?}");
+
+        // The mount is the old release's, so no later one can shorten this wait.
+        let limit = if old.level > 1 { LEASE_AND_ATTACHMENT } else { Duration::from_secs(2) };
+        ensure!(caching_mount <= limit, "a file waited for {caching_mount:?}");
         Ok(())
     })
 }
