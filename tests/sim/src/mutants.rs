@@ -434,7 +434,17 @@ fn options(bug: Mutant, seed: u64) -> Options {
             fault_interval: Duration::from_millis(1500),
             ..busy
         },
-        FreedReused | DiscardedInUse => Options {
+        // The allocator must come round to the blocks that are being discarded, so large writes
+        // hurry through a small disk.
+        DiscardedInUse => Options {
+            faults: faults("none"),
+            unit: 200_000,
+            objects: 24,
+            tasks: 8,
+            think: Duration::from_millis(1),
+            ..options(FreedReused, seed)
+        },
+        FreedReused => Options {
             faults: faults("crash,blackout,buggify"),
             // Some of each write goes straight to fresh blocks, some through the journal.
             unit: 40_000,
