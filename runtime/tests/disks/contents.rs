@@ -69,6 +69,27 @@ fn md(at: u64) -> Vec<u8> {
     block
 }
 
+/// The first label of a ZFS member. Older `wipefs` looks for its uberblocks, and newer for its list
+/// of properties, which is in XDR.
+fn zfs() -> Vec<(u64, Vec<u8>)> {
+    let mut list = vec![1, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1];
+    for (name, value) in
+        [("version", 5000_u64), ("state", 0), ("txg", 1), ("pool_guid", 7), ("guid", 1)]
+    {
+        let mut padded = name.as_bytes().to_vec();
+        padded.resize(name.len().next_multiple_of(4), 0);
+        let size = 28 + padded.len() as u32;
+        list.extend([size, size, name.len() as u32].map(u32::to_be_bytes).concat());
+        list.extend(padded);
+        // One element of type 8, a 64-bit number.
+        list.extend([8, 1].map(u32::to_be_bytes).concat());
+        list.extend(value.to_be_bytes());
+    }
+    let uberblock = [0x00ba_b10c, 5000, 1, 1_u64].map(u64::to_le_bytes).concat();
+    let uberblocks = (0..8).map(|at| ((128 << 10) + at * 1024, uberblock.clone()));
+    uberblocks.chain([(16 << 10, list)]).collect()
+}
+
 /// The sectors of a GPT with one partition of 8 MiB at 1 MiB.
 fn gpt(bytes: u64) -> Vec<(u64, Vec<u8>)> {
     let sectors = bytes / 512;
@@ -126,12 +147,7 @@ fn options(device: &Path, wipe: Option<&str>) -> FormatOsd {
 #[test]
 fn no_disk_is_overwritten_that_holds_anything() {
     let root = tempfile::tempdir().unwrap();
-    let zfs: Vec<(u64, Vec<u8>)> = (0..8)
-        .map(|at| {
-            let block = [0x00ba_b10c, 5000, 1, 1_u64].map(u64::to_le_bytes).concat();
-            ((128 << 10) + at * 1024, block)
-        })
-        .collect();
+    let zfs = zfs();
     let zfs: Vec<(u64, &[u8])> = zfs.iter().map(|(at, block)| (*at, block.as_slice())).collect();
     let gpt = gpt(BYTES);
     let gpt: Vec<(u64, &[u8])> = gpt.iter().map(|(at, block)| (*at, block.as_slice())).collect();
