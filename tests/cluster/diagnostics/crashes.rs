@@ -42,16 +42,10 @@ fn every_kind_of_process_reports_a_fatal_signal_and_none_a_kill() -> Result<()> 
     assert_eq!(names, ["client.admin", "osd.0", "mds.a", "mon.a"]);
     let id = &local[1].report.crash_id;
     let shown = nacre(&cluster, &format!("crash show {id} --dir cluster/osd.0"))?;
-    says(
-        &shown,
-        &[
-            "SIGSEGV",
-            "backtrace:",
-            "nacre_telemetry::crash::signals",
-            "osd.0 listens on",
-            env!("CARGO_PKG_VERSION"),
-        ],
-    )?;
+    says(&shown, &["SIGSEGV", "backtrace:", "osd.0 listens on", env!("CARGO_PKG_VERSION")])?;
+    // The release build has line tables, and so names the handler's file instead of its module.
+    let handler = ["nacre_telemetry::crash::signals", "mgr/telemetry/src/crash/signals.rs"];
+    ensure!(handler.iter().any(|name| shown.contains(name)), "no symbols in: {shown}");
 
     deaths.iter().rev().try_for_each(|(daemon, _)| cluster.dev("start", daemon))?;
     let _gateway = serve()?;
