@@ -319,9 +319,10 @@ class OwnTable(unittest.TestCase):
             self.assertEqual((found.returncode, found.stdout), (1, ""))
 
     def test_each_program_with_ignored_tests_has_a_suite_that_runs_them(self):
-        commands = " ".join(f"{step.run} " for step in self.catalog.steps)
+        parts = {part for step in self.catalog.steps
+                 for part in step.run.partition(" --ignored ")[2].split()}
         for path in sources.git("grep", "-l", r"^ *#\[ignore", "tests/*.rs").split():
-            self.assertIn(f"--ignored {path.split('/')[1]} ", commands)
+            self.assertIn(path.split("/")[1], parts)
 
     def test_the_commands_name_scripts_that_exist(self):
         for step in self.catalog.steps:
