@@ -24,6 +24,13 @@ fn text(page: &[Cell<u8>]) -> String {
     page[..4].iter().map(|byte| char::from(std::hint::black_box(byte).get())).collect()
 }
 
+/// Ends a stall. The invalidation that it held has its own thread, and so may reply first.
+fn release_and_await_invalidation(mounted: &mut Mounted) {
+    let mut replies = [mounted.ask("stall"), mounted.hear()];
+    replies.sort();
+    assert_eq!(replies, ["done", "inval Ok(())"]);
+}
+
 #[test]
 fn pages_that_are_taken_back_are_written_first() {
     let mut mounted = Mounted::new(&["invalidates"]);
@@ -69,8 +76,7 @@ fn a_page_that_is_read_is_waited_for() {
     // That one would have come first if the kernel had not to wait.
     assert_eq!(mounted.ask(&format!("inval {other}")), "inval Ok(())");
     assert_eq!(fs::metadata(mounted.path("other")).unwrap().ino(), other);
-    assert_eq!(mounted.ask("stall"), "done");
-    assert_eq!(mounted.hear(), "inval Ok(())");
+    release_and_await_invalidation(&mut mounted);
     assert_eq!(reader.wait_with_output().unwrap().stdout, b"text");
 }
 
@@ -141,8 +147,7 @@ fn a_truncation_holds_back_mapped_pages() {
     mounted.say(&format!("inval {node}"));
     // That one would have come first if the kernel had not to wait.
     assert_eq!(mounted.ask(&format!("inval {other}")), "inval Ok(())");
-    assert_eq!(mounted.ask("stall"), "done");
-    assert_eq!(mounted.hear(), "inval Ok(())");
+    release_and_await_invalidation(&mut mounted);
     truncation.join().unwrap().unwrap();
     assert_eq!(fs::read(mounted.path("file")).unwrap(), b"Text");
 }
