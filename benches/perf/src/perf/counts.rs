@@ -68,7 +68,11 @@ fn count(
             let (report, counts) = tool.count(folder, &pids, &client(load, busy), idle)?;
             Ok((number(&serde_json::from_str(&report)?, "/ops")?, counts))
         };
-        // Shorter turns fill the caches, and show how long enough requests take.
+        // The first turn opens the connections between the OSDs and fills the caches. That happens
+        // once, so the subtraction could not remove it.
+        turn(seconds, 0.0)?;
+
+        // Shorter turns show how long enough requests take.
         let (wanted, mut seconds) = (if load.block < 1 << 20 { 1000.0 } else { 64.0 }, seconds);
         let (many, all) = loop {
             match turn(seconds, 0.0)? {
