@@ -1,7 +1,7 @@
 //! Block, file and S3 clients of a development cluster's own release, which write and then verify.
 
 use crate::load::{FileWriter, Gateway, TIMEOUT, verify_files};
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use nacre_tests::cluster::{Cluster, wait_for};
 use nacre_tests::files::Mounted;
 use nacre_tests::node::Process;
@@ -56,7 +56,13 @@ impl<'a> Clients<'a> {
 
 impl Load<'_> {
     pub fn wait_progress(&self) -> Result<()> {
-        self.writer.wait_writes(10, TIMEOUT).and_then(|()| self.files.wait_progress())
+        self.writer.wait_writes(10, TIMEOUT)?;
+        self.files.wait_progress().with_context(|| {
+            let cluster = self.clients.cluster();
+            let mount = std::fs::read_to_string(cluster.path("old.log")).unwrap_or_default();
+            let logs = [mount, cluster.log("mds.a"), cluster.log("mds.b")];
+            format!("the logs of the mount and the metadata servers:\n{}", logs.join("----\n"))
+        })
     }
 
     /// Stops the load, and reads back all that was acknowledged.
