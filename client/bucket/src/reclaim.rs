@@ -8,7 +8,8 @@ use crate::window::Window;
 use crate::writer::piece;
 use crate::{Error, Result, Store};
 use bytes::Bytes;
-use nacre_index::{Blob, Forget, Garbage, Header, ListGarbage, Prune, Reason, Sweep};
+use futures_util::stream::{self, StreamExt as _};
+use nacre_index::{Blob, Forget, Garbage, GarbageItem, Header, ListGarbage, Prune, Reason, Sweep};
 use std::time::Duration;
 
 /// A range that was merged into another stays for so long: what was sent to it when it was new
@@ -16,6 +17,12 @@ use std::time::Duration;
 const MERGED_KEPT: Duration = Duration::from_secs(600);
 /// Pieces of one blob that are removed at once.
 const PIECES_AT_ONCE: usize = 8;
+const BLOBS_AT_ONCE: usize = 64;
+const UPLOADS_AT_ONCE: usize = 4;
+
+fn is_upload(garbage: &Garbage) -> bool {
+    garbage.blob.list > 0 || garbage.blob.pieces == 0
+}
 
 impl Store {
     /// Removes the garbage of a range that is that old. Answers how many blobs went.
@@ -24,30 +31,47 @@ impl Store {
         loop {
             let aged_ms = aged.as_millis() as u64;
             let list = tree.call(range, ListGarbage { aged_ms, after }).await?;
-            let mut names = Vec::new();
-            for item in list.items {
-                let garbage = &item.garbage;
-                if !aged.is_zero() && is_held(&self.anchor(&garbage.blob).0).await? {
-                    continue;
-                }
-                let is_upload = garbage.blob.list > 0 || garbage.blob.pieces == 0;
-                let is_gone = match is_upload {
-                    true => Box::pin(self.reclaim_upload(garbage)).await,
-                    false => self.reclaim(&garbage.blob).await,
-                };
-                if unless_full(is_gone)? {
-                    names.push(item.name);
-                }
-            }
+
+            // Removals that are under way together share the disks' flushes. An upload's parts are
+            // such a batch already.
+            let (uploads, blobs) =
+                list.items.into_iter().partition(|item| is_upload(&item.garbage));
+            let mut results = self.clear_items(blobs, aged, BLOBS_AT_ONCE).await;
+            results.extend(self.clear_items(uploads, aged, UPLOADS_AT_ONCE).await);
+
+            // One blob that cannot be removed does not keep the rows of the others.
+            let names: Vec<Bytes> = results.iter().flatten().flatten().cloned().collect();
             gone += names.len() as u64;
             if !names.is_empty() {
                 tree.call(range, Forget { names, signposts: Vec::new() }).await?;
             }
+            results.into_iter().try_for_each(|result| result.map(drop))?;
+
             if list.after.is_empty() {
                 return Ok(gone);
             }
             after = list.after;
         }
+    }
+
+    /// Removes what garbage rows name. Each result has the row's name if that can go now.
+    async fn clear_items(
+        &self,
+        items: Vec<GarbageItem>,
+        aged: Duration,
+        at_once: usize,
+    ) -> Vec<Result<Option<Bytes>>> {
+        let clear = async |GarbageItem { name, garbage }| {
+            if !aged.is_zero() && is_held(&self.anchor(&garbage.blob).0).await? {
+                return Ok(None);
+            }
+            let is_gone = match is_upload(&garbage) {
+                true => Box::pin(self.reclaim_upload(&garbage)).await,
+                false => self.reclaim(&garbage.blob).await,
+            };
+            Ok(unless_full(is_gone)?.then_some(name))
+        };
+        stream::iter(items).map(|item| clear(item)).buffer_unordered(at_once).collect().await
     }
 
     /// Looks after the ranges that were merged into this one: they have garbage of their own, and

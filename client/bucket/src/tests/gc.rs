@@ -198,3 +198,26 @@ fn a_large_setting_stays_while_it_is_new_or_in_use() {
     });
     assert_eq!(documents(&fake), 1);
 }
+
+#[test]
+fn a_pass_removes_many_blobs_at_once() {
+    let mut fake = Fake::new(1);
+    let cluster = fake.cluster();
+    let (blobs, most) = fake.run(async {
+        let store = store(&cluster).await;
+        let bucket = store.create_bucket("b", "alice").await.unwrap();
+        for key in (0..200).map(|n| n.to_string()) {
+            put(&bucket, &key, vec![1; 20_000].into()).await;
+            delete(&bucket, &key).await;
+        }
+        let (mut walk, mut most) = (std::pin::pin!(store.walk(Duration::ZERO)), 0);
+        let walked = std::future::poll_fn(|cx| {
+            let poll = walk.as_mut().poll(cx);
+            most = most.max(cluster.inflight().0);
+            poll
+        });
+        (walked.await.unwrap().blobs, most)
+    });
+    assert_eq!(blobs, 200);
+    assert!((32..=512).contains(&most), "{most} requests were under way");
+}
