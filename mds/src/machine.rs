@@ -21,6 +21,7 @@ mod grace;
 mod holding;
 mod inspect;
 mod lineage;
+mod loading;
 mod losses;
 mod margin;
 mod naming;
@@ -143,8 +144,10 @@ enum Purpose {
 type Farewell = (u64, SessionId, u64);
 
 /// An object that is being read.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct Loading {
+    /// The only rows that are wanted, if not all are.
+    keys: Option<Vec<Bytes>>,
     /// Changes were put in place meanwhile, which may be in what is read or not.
     changed: bool,
     /// When whoever wants it began to look, on the table's clock.

@@ -7,6 +7,7 @@ use crate::queries::Queries;
 use crate::report::Reporter;
 use crate::storage::Storage;
 use crate::subvolume::{Control, refuses_place};
+use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use nacre_admin::fs_tree::{Tree, Update};
@@ -96,7 +97,8 @@ pub(crate) async fn serve(
                 Effect::Close(session) => service.close(session),
                 Effect::Start { task, what } => {
                     reporter.metrics.count_task(&what);
-                    let work = carry_out(cluster, storage, term, reporter, what);
+                    let keys = mds.wanted_keys(task).map(<[Bytes]>::to_vec);
+                    let work = carry_out(cluster, storage, term, reporter, what, keys);
                     tasks.push(Box::pin(async move { (task, work.await) }));
                 }
                 Effect::Log { level, text } => reporter.log(level, &text),
@@ -165,7 +167,15 @@ async fn carry_out(
     term: &Term,
     reporter: &Reporter,
     task: Task,
+    keys: Option<Vec<Bytes>>,
 ) -> Result<Answer, String> {
+    // If this fails, the read of all rows tries again and reports the cause.
+    if let (Task::Load(place), Some(keys)) = (&task, keys)
+        && let Ok(rows) = storage.object(*place).omap_get(keys).await
+    {
+        return Ok(Answer::Rows(rows));
+    }
+
     let mut has_failed = false;
     loop {
         match storage.carry_out(&task).await {

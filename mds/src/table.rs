@@ -8,6 +8,9 @@
 //!
 //! Objects that lack nothing but what is here can be dropped from memory and read again: a read is
 //! overlaid with the changes that wait.
+//!
+//! Of a chunk of inodes, listings may have read only some rows. Such an object counts as not loaded
+//! for all others, and says nothing about the rows that it lacks.
 
 mod name_counts;
 
@@ -37,6 +40,7 @@ struct Object {
     /// When it was last looked at, on the table's clock.
     used: Cell<u64>,
     bytes: usize,
+    is_partial: bool,
 }
 
 /// A server's cache of the metadata pool, with the changes that are not settled yet.
@@ -74,7 +78,7 @@ impl Table {
 
     /// Whether an object's rows are in memory. Unlike `rows`, this does not count as a use.
     pub fn is_loaded(&self, place: Place) -> bool {
-        self.objects.contains_key(&place)
+        self.objects.get(&place).is_some_and(|object| !object.is_partial)
     }
 
     /// The names in a directory's fragments, unless one of them is not counted. Asking does not keep
@@ -117,15 +121,26 @@ impl Table {
 
     /// The rows of an object, if it is in memory.
     pub fn rows(&self, place: Place) -> Option<&Rows> {
-        let object = self.objects.get(&place)?;
+        self.objects
+            .get(&place)
+            .filter(|object| !object.is_partial)
+            .map(|object| self.touch(object))
+    }
+
+    /// The rows of an object that are in memory, which may not be all of them.
+    pub fn cached(&self, place: Place) -> Option<&Rows> {
+        self.objects.get(&place).map(|object| self.touch(object))
+    }
+
+    fn touch<'a>(&self, object: &'a Object) -> &'a Rows {
         self.clock.set(self.clock.get() + 1);
         object.used.set(self.clock.get());
-        Some(&object.rows)
+        &object.rows
     }
 
     /// The objects in memory.
     pub fn places(&self) -> impl Iterator<Item = Place> {
-        self.objects.keys().copied()
+        self.objects.keys().copied().filter(|&place| self.is_loaded(place))
     }
 
     /// Whether the removal of an object is not settled yet.
@@ -162,9 +177,29 @@ impl Table {
     /// Takes what was read of an object; changes that wait go on top.
     pub fn loaded(&mut self, place: Place, read: impl IntoIterator<Item = (Bytes, Bytes)>) {
         let rows = self.overlay(place, read);
-        let bytes = rows.iter().map(|(key, value)| row_bytes(key, value)).sum();
         self.name_counts.set(place, rows.len());
-        let object = Object { rows, used: self.clock.clone(), bytes };
+        self.keep(place, rows, false);
+    }
+
+    /// Takes some rows of an object. False if one is absent: only the whole object can show that.
+    pub fn loaded_keys(&mut self, place: Place, keys: &[Bytes], read: Vec<(Bytes, Bytes)>) -> bool {
+        if self.is_loaded(place) {
+            return true;
+        }
+        let mut read = self.overlay(place, read);
+        let mut rows = self.cached(place).cloned().unwrap_or_default();
+        for key in keys {
+            let Some(value) = read.remove(key) else { return false };
+            // A slice would keep the whole receive buffer.
+            rows.insert(key.clone(), Bytes::copy_from_slice(&value));
+        }
+        self.keep(place, rows, true);
+        true
+    }
+
+    fn keep(&mut self, place: Place, rows: Rows, is_partial: bool) {
+        let bytes = rows.iter().map(|(key, value)| row_bytes(key, value)).sum();
+        let object = Object { rows, used: self.clock.clone(), bytes, is_partial };
         self.bytes += bytes;
         if let Some(old) = self.objects.insert(place, object) {
             self.bytes -= old.bytes;

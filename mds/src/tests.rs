@@ -7,6 +7,7 @@ mod crashes;
 mod evictions;
 mod holding;
 mod limits;
+mod listings;
 mod losses;
 mod nfs;
 mod quotas;

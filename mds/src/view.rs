@@ -35,6 +35,8 @@ pub enum Stop {
     Errno(u32),
     /// Objects have to be read first.
     Load(Vec<Place>),
+    /// The rows of these inodes have to be read first, or their chunks.
+    LoadInodes(Vec<u64>),
     /// Others have to hold no more than that of an inode first.
     Recall { ino: u64, to: FsHold },
     /// The requester has to release an inode first, unless it has that open.
@@ -157,6 +159,37 @@ impl<'a> View<'a> {
         if missing.is_empty() { Ok(()) } else { Err(Stop::Load(missing)) }
     }
 
+    /// Fails once for all inodes that [`View::listed_inode`] cannot tell of yet.
+    pub fn need_listed(&self, inodes: impl IntoIterator<Item = u64>) -> Step<()> {
+        let is_missing = |&ino: &u64| {
+            let place = Place::of_inode(ino);
+            let is_cached =
+                self.table.cached(place).is_some_and(|rows| rows.contains_key(&key::inode(ino)));
+            !is_cached && !self.table.is_loaded(place)
+        };
+        let missing: Vec<u64> = inodes.into_iter().filter(is_missing).collect();
+        if missing.is_empty() { Ok(()) } else { Err(Stop::LoadInodes(missing)) }
+    }
+
+    /// Like [`View::inode`] for a request that changes nothing, without the rest of the chunk.
+    pub fn listed_inode(&mut self, ino: u64) -> Step<FsInode> {
+        assert!(self.outcome.rows.is_empty(), "a listing changes nothing");
+        let rows = self.table.cached(Place::of_inode(ino));
+        match rows.and_then(|rows| decode_inode(ino, rows.get(&key::inode(ino))?.clone())) {
+            Some(inode) => {
+                self.await_durable(ino);
+                Ok(inode)
+            }
+            None => self.inode(ino),
+        }
+    }
+
+    fn await_durable(&mut self, ino: u64) {
+        if !mutant!(UndurableShown) {
+            self.batch = self.batch.max(self.table.visible_from(ino, self.session));
+        }
+    }
+
     /// One row, with what this request has done to it. Stops with `Load` if its object has to be
     /// read.
     pub fn row(&mut self, place: Place, key: &Bytes) -> Step<Option<Bytes>> {
@@ -239,9 +272,7 @@ impl<'a> View<'a> {
     /// An inode, if there is one of that number; `EIO` if it does not decode. If another's change
     /// of it is not durable yet, the answer will wait for that batch (F1).
     pub fn find_inode(&mut self, ino: u64) -> Step<Option<FsInode>> {
-        if !mutant!(UndurableShown) {
-            self.batch = self.batch.max(self.table.visible_from(ino, self.session));
-        }
+        self.await_durable(ino);
         let Some(bytes) = self.row(Place::of_inode(ino), &key::inode(ino))? else {
             return if ino == ROOT { Err(self.fail_with(Defect::Inode(ino))) } else { Ok(None) };
         };

@@ -1,7 +1,6 @@
 //! Listing a directory, inodes included.
 
 use super::{Done, Want};
-use crate::place::Place;
 use crate::view::{Defect, Step, Stop, View};
 use nacre_wire::errno::{EIO, ESTALE};
 use nacre_wire::messages::{FsHold, FsInode, FsList};
@@ -19,10 +18,10 @@ pub fn list(view: &mut View<'_>, list: &FsList) -> Step<Done> {
         view.read_uncounted(&dir)?;
     }
     view.require_all_names(&dir)?;
-    view.need(names.iter().map(|(_, _, record)| Place::of_inode(record.ino)))?;
+    view.need_listed(names.iter().map(|(_, _, record)| record.ino))?;
     let mut entries = Vec::with_capacity(names.len());
     for (position, name, record) in names {
-        match view.inode(record.ino) {
+        match view.listed_inode(record.ino) {
             Ok(inode) => entries.push((name, position, inode, Want::Keep)),
             Err(Stop::Errno(EIO | ESTALE)) => {
                 let failure = view.fail_with(Defect::Inode(record.ino));

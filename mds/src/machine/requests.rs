@@ -2,15 +2,13 @@
 
 use super::quotas::{COMMAND, COUNT, RESERVATION, SHRINK};
 use super::size_recovery::RECOVERY;
-use super::unknown_sizes::Failure;
-use super::{Effect, Loading, Mds, Purpose, Request, Wait};
-use crate::event::{Rights, Task};
+use super::{Effect, Mds, Request, Wait};
+use crate::event::Rights;
 use crate::execute::{Done, Want, execute, is_system, leaves_whiteout};
 use crate::place::{Place, key};
 use crate::record::{AnswerRecord, is_directory};
 use crate::sessions::{Asked, HOLDS_MAX, REQUESTS_MAX};
 use crate::view::{Outcome, Step, Stop, View};
-use bytes::Bytes;
 use nacre_types::{Feature, Outbox, mutant};
 use nacre_wire::errno::{EAGAIN, EINVAL, EIO, ENOSPC, EROFS};
 use nacre_wire::messages::{
@@ -232,6 +230,10 @@ impl Mds {
                 }
                 self.wait(Wait::Load(places[0]), request);
             }
+            Stop::LoadInodes(inodes) => {
+                self.load_inodes(&inodes, out);
+                self.wait(Wait::Load(Place::of_inode(inodes[0])), request);
+            }
             Stop::Recall { ino, to } => {
                 self.wait(Wait::Inode(ino), request);
                 self.recall(ino, request.0, to);
@@ -253,43 +255,6 @@ impl Mds {
             Stop::Delegations => {
                 self.wait(Wait::Delegations, request);
                 self.recall_delegations();
-            }
-        }
-    }
-
-    pub(super) fn load(&mut self, place: Place, out: &mut Outbox<Effect>) {
-        if self.loading.contains_key(&place) {
-            return;
-        }
-        self.loading.insert(place, Loading { changed: false, since: self.step_began });
-        self.start_task(Purpose::Load(place), Task::Load(place), out);
-    }
-
-    pub(super) fn loaded(
-        &mut self,
-        place: Place,
-        rows: Vec<(Bytes, Bytes)>,
-        out: &mut Outbox<Effect>,
-    ) {
-        let Some(loading) = self.loading.remove(&place) else { return };
-        if loading.changed {
-            self.loading.insert(place, Loading { changed: false, ..loading });
-            return self.start_task(Purpose::Load(place), Task::Load(place), out);
-        }
-        self.table.loaded(place, rows);
-        self.wake(Wait::Load(place));
-    }
-
-    /// An object cannot be read: whoever wants it is told so.
-    pub(super) fn damaged(&mut self, place: Place, out: &mut Outbox<Effect>) {
-        self.loading.remove(&place);
-        for request in self.waits.remove(&Wait::Load(place)).into_iter().flatten() {
-            match request {
-                (CUT, ino) => self.not_cut(ino),
-                (RECOVERY, job) => self.end_recovery(job, Err(Failure::Metadata), out),
-                (COUNT, _) => self.quotas.counting.skip(place),
-                (id, ATTACH) => self.disclaim(id, place, out),
-                request => self.refuse_for_damage(request),
             }
         }
     }

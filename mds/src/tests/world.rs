@@ -303,7 +303,7 @@ impl World {
         let Some((task, what)) = self.tasks.get(at).cloned() else { return };
         self.tasks.remove(at);
         self.now = self.now + Duration::from_micros(300);
-        let result = match &what {
+        let mut result = match &what {
             Task::ReadStamps { .. } if self.objects.stalls_stamps => return,
             Task::RemoveData { ino, .. }
             | Task::PurgeData { ino, .. }
@@ -318,6 +318,9 @@ impl World {
             Task::Load(place) if self.objects.unreadable.contains(place) => Err("unfound".into()),
             what => Ok(self.objects.carry_out(what)),
         };
+        if let (Ok(Answer::Rows(rows)), Some(keys)) = (&mut result, self.mds.wanted_keys(task)) {
+            rows.retain(|(key, _)| keys.contains(key));
+        }
         self.step(Event::Done { task, result });
     }
 

@@ -75,6 +75,9 @@ impl Mds {
                 match result {
                     Ok(done) => return Ok(Some(done)),
                     Err(Stop::Load(places)) => places.into_iter().map(Some).collect(),
+                    Err(Stop::LoadInodes(inodes)) => {
+                        inodes.into_iter().map(|ino| Some(Place::of_inode(ino))).collect()
+                    }
                     Err(Stop::Errno(errno)) => return Err(errno),
                     Err(_) => return Err(EIO),
                 }
