@@ -146,6 +146,13 @@ pub const OPTIONS: &[ConfigOption] = options! {
     osd_deep_scrub_interval ["osd"] number(0, 365 * DAY), "604800",
         "Seconds after a PG's last deep scrub from which its next scheduled scrub is deep. 0 \
          disables scheduled deep scrubs.";
+    osd_background_begin_hour ["osd"] number(0, 23), "0",
+        "Hour in UTC from which snapshot trimming, PG removal, rebalancing and scheduled scrubs may \
+         run. If it equals osd_background_end_hour, they may run all day.";
+    osd_background_end_hour ["osd"] number(0, 23), "0",
+        "Hour in UTC at which that work stops, unless it is urgent. It may be on the next day.";
+    osd_background_paused_until ["osd"] number(0, 9_999_999_999), "0",
+        "Unix time in seconds until which that work is paused. `nacre background pause` sets it.";
     osd_op_complaint_time_ms ["osd"] number(100, 3_600_000), "5000",
         "Milliseconds after which an OSD reports a pending request as slow.";
 };

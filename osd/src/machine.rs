@@ -288,6 +288,12 @@ impl<S: ObjectStore> Osd<S> {
             if self.core.shared.throttle.has_waiters() {
                 self.core.requests.kick.extend(self.core.shared.throttle.turns(now));
             }
+            if self.core.shared.budget.deadline().is_some_and(|at| at <= now) {
+                idle = false;
+                for (id, task) in self.core.shared.budget_turns(now) {
+                    self.with_pg(now, out, id, |pg, ctx| pg.task_turn(ctx, task));
+                }
+            }
             if !self.core.requests.kick.is_empty() {
                 idle = false;
                 for id in std::mem::take(&mut self.core.requests.kick) {

@@ -10,13 +10,15 @@
 //! ```
 //!
 //! A scrub runs while the PG is clean, one PG of an OSD at a time. Only its current chunk's objects
-//! wait.
+//! wait. Each chunk is a unit of the OSD's budget. A scrub that is interrupted, or meets a pause,
+//! goes on from its last chunk if this OSD is still the primary.
 
 mod build;
 mod compare;
 mod schedule;
 
 use crate::log::{Missing, encode_version, persist};
+use crate::pg::shared::{Admission, Task};
 use crate::pg::state::scrub::{Chunk, Run};
 use crate::pg::{Pg, PgContext};
 use compare::{Copies, Verdict};
@@ -42,6 +44,7 @@ impl Pg {
     /// The interval ended. What was found and wanted stays; what ran is wanted again.
     pub(crate) fn scrub_reset(&mut self, ctx: &mut PgContext<'_>) {
         self.scrub.interrupt();
+        ctx.shared.budget.finish(ctx.now, (self.id, Task::Scrub));
         ctx.requests.kick.extend(ctx.shared.scrub_ended(self.id));
     }
 
@@ -75,6 +78,9 @@ impl Pg {
         if !scrub.is_wanted() && held && scrub.is_due(ctx.wall_ms) {
             return Some((scrub.wanted_since(), Needs::Flag(Flag::NoScrub.as_str().into())));
         }
+        if let Some(needs) = &scrub.deferral {
+            return Some((scrub.wanted_since(), needs.clone()));
+        }
         let holder = ctx.shared.scrub_holder();
         let needs = match holder {
             _ if !scrub.is_wanted() => return None,
@@ -95,9 +101,9 @@ impl Pg {
             let whom: Vec<String> = chunk.waiting.iter().map(OsdId::to_string).collect();
             let text = format!("PG {}: scrub aborted, no reply from {}", self.id, whom.join(", "));
             ctx.log(LogLevel::Warning, text);
-            self.scrub.give_up();
             self.scrub_reset(ctx);
-            self.scrub.try_at(ctx.now + RETRY);
+            // The same chunk comes next, and writes to it must get most of the time.
+            self.scrub.try_at(ctx.now + CHUNK_TIME_MAX * 4);
             return self.kick(ctx);
         }
         if ctx.now.since(chunk.asked) >= interval {
@@ -115,16 +121,24 @@ impl Pg {
             return;
         }
         self.scrub.try_at(ctx.now + RETRY);
+        self.scrub.deferral = None;
         if !self.clean {
             return;
         }
         let Some((deep, repair)) = self.due(ctx) else { return };
+        if let Some(restriction) = ctx.shared.budget.hours.restriction(ctx.wall_ms)
+            && !self.scrub_is_urgent(ctx, deep)
+        {
+            self.scrub.deferral = Some(restriction.needs());
+            // It may have been told that the slot is free, and must pass that on.
+            return ctx.requests.kick.extend(ctx.shared.scrub_declined(self.id));
+        }
         if !ctx.shared.may_scrub(self.id) {
             // Its turn may come at any time.
             self.scrub.try_at(ctx.now);
             return;
         }
-        self.scrub.begin(deep, repair);
+        self.scrub.begin(deep, repair, self.members.acting.iter().copied().collect());
         self.recovery_changed(ctx);
         self.next_chunk(ctx);
     }
@@ -134,7 +148,18 @@ impl Pg {
         if run.chunk.is_some() {
             return;
         }
-        let max = match run.deep {
+        let deep = run.deep;
+        match ctx.admit(self.id, Task::Scrub, self.scrub_is_urgent(ctx, deep)) {
+            Admission::Now(_) => {}
+            Admission::Queued => return,
+            Admission::Deferred(_) => {
+                // It gives up the OSD's slot, because an urgent scrub of another PG may need that.
+                self.scrub_reset(ctx);
+                return self.recovery_changed(ctx);
+            }
+        }
+
+        let max = match deep {
             _ if buggify("osd: small scrub chunk") => 1,
             true => DEEP_CHUNK_OBJECTS,
             false => CHUNK_OBJECTS,
@@ -204,6 +229,7 @@ impl Pg {
         let (repair, deep) = (run.repair, run.deep);
         let auto_repair = ctx.config.tunables.scrub_auto_repair && !run.is_recheck;
         let Some(chunk) = run.chunk.take() else { return };
+        ctx.shared.budget.finish(ctx.now, (self.id, Task::Scrub));
         let names: BTreeSet<&ObjectId> = chunk.maps.values().flat_map(BTreeMap::keys).collect();
         run.objects += names.len() as u64;
         let last = chunk.end.is_empty();
@@ -295,9 +321,9 @@ impl Pg {
         let Some(run) = self.scrub.finish() else { return };
         self.scrub_shards(ctx.now, run.deep);
         self.scrub.try_at(if run.repaired > 0 { ctx.now } else { ctx.now + RETRY });
-        if self.scrub.forget_inconsistent() {
-            self.trimming.restart();
-        }
+        self.scrub.forget_inconsistent();
+        // This finds the clones that trimming had to leave, such as those that were inconsistent.
+        self.trimming.repeats = true;
         ctx.requests.kick.extend(ctx.shared.scrub_ended(self.id));
         let kind = if run.deep { "deep-scrub" } else { "scrub" };
         let text = match run.errors {

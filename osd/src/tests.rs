@@ -1,6 +1,7 @@
 //! Whole clusters of OSD machines in one thread: kills, restarts, cuts, loss, from a seed, with
 //! checkers.
 
+mod background;
 mod client;
 mod doors;
 mod erasure;

@@ -352,6 +352,8 @@ mutants! {
     ReplicaReadsUncommitted "replica-reads-uncommitted" "a replica shows a write that is not committed",
     #[cfg(feature = "mutants")]
     ReplicaPassesFence "replica-passes-fence" "a replica serves before it has the writes that preceded a fence",
+    #[cfg(feature = "mutants")]
+    TrimSkipsMissing "trim-skips-missing" "clones that the primary recovers after a pass of trimming stay for good",
 }
 
 /// Whether this is the bug that runs.

@@ -4,6 +4,7 @@ use super::Osd;
 use crate::OsdEffect;
 use crate::pg::{Pg, PgContext};
 use nacre_admin::Word;
+use nacre_admin::osd_daemon::background::{FullStatus, StatusWith};
 use nacre_admin::osd_daemon::explain::Explain;
 use nacre_admin::osd_daemon::pg::ScrubKind;
 use nacre_admin::osd_daemon::status::Cleared;
@@ -81,7 +82,10 @@ impl<S: ObjectStore> Osd<S> {
         }
         let target = |named| target_pg(addressed, named);
         Ok(match request {
-            OsdRequest::Status(asked) => asked.reply(&self.status(now, out)),
+            OsdRequest::Status(_) => {
+                let background = Some(self.background(now, out));
+                FullStatus {}.reply(&StatusWith { daemon: self.status(now, out), background })
+            }
             OsdRequest::DumpOps(asked) => asked.reply(&self.dump_ops(now)),
             OsdRequest::Perf(asked) => asked.reply(&self.perf(now, &asked)),
             OsdRequest::Explain(asked) => {

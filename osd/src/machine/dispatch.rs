@@ -1,5 +1,6 @@
 //! What reaches a PG: messages of its interval, ends of its store requests, time.
 
+use crate::pg::shared::Task;
 use crate::pg::{Pg, PgContext, State};
 use crate::token::PgPurpose;
 use nacre_store::StoreError;
@@ -82,7 +83,10 @@ impl Pg {
                     self.on_lease(ctx, osd, sent_ns, duration);
                 }
             }
-            PgPurpose::Removal => return self.continue_removal(ctx),
+            PgPurpose::Removal => {
+                ctx.shared.budget.finish(ctx.now, (self.id, Task::Removal));
+                return self.continue_removal(ctx);
+            }
             PgPurpose::Recovery(token) => self.recovery_on_committed(ctx, token),
             PgPurpose::Scrub(token) => self.scrub_on_committed(ctx, token),
             PgPurpose::OpRead { .. } | PgPurpose::Gather(_) => {
@@ -145,6 +149,16 @@ impl Pg {
             self.pump_all(ctx);
         } else if !self.is_primary() {
             self.pump_all(ctx);
+        }
+        self.settle(ctx);
+    }
+
+    /// The budget has a unit for work that has asked it for one.
+    pub(crate) fn task_turn(&mut self, ctx: &mut PgContext<'_>, task: Task) {
+        match task {
+            Task::Trim => self.snap_trim_tick(ctx),
+            Task::Removal => self.continue_removal(ctx),
+            Task::Scrub => self.recovery_advance(ctx),
         }
         self.settle(ctx);
     }

@@ -88,6 +88,7 @@ impl<S: ObjectStore> Osd<S> {
             at = at.min(core.timers.confirm_gone);
         }
         at = at.min(core.shared.qos.next_deadline());
+        at = at.min(core.shared.budget.deadline().unwrap_or(Instant::MAX));
         core.shared.throttle.next_turn().map_or(at, |turn| at.min(turn))
     }
 

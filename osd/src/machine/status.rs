@@ -2,6 +2,8 @@
 
 use super::Osd;
 use crate::OsdEffect;
+use crate::pg::State;
+use nacre_admin::osd_daemon::background::{Background, ScrubProgress};
 use nacre_admin::osd_daemon::explain::Wait;
 use nacre_admin::osd_daemon::perf::{Counters, Perf, Queues, Store};
 use nacre_admin::osd_daemon::status::{Daemon, HeartbeatPeer, Op, Ops, PgSummary};
@@ -74,6 +76,32 @@ impl<S: ObjectStore> Osd<S> {
             heartbeat_peers: peers.collect(),
             pgs,
         }
+    }
+
+    pub(super) fn background(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) -> Background {
+        let ctx = self.core.ctx(now, out);
+        let mut report = Background::default();
+        report.restriction =
+            ctx.shared.budget.hours.restriction(ctx.wall_ms).map(|why| why.to_string());
+        report.clones_trimmed = ctx.shared.clones_trimmed;
+        for pg in self.pgs.values() {
+            if *pg.state() == State::Removing {
+                report.removing_pgs += 1;
+                report.removing_objects += pg.info.objects;
+            } else if pg.is_active() {
+                let snaps = pg.trimming.pending_snaps();
+                report.trimming_pgs += u64::from(snaps > 0);
+                report.trimming_snaps = report.trimming_snaps.max(snaps);
+                report.scrubs.extend(pg.scrub.progress().map(|run| ScrubProgress {
+                    pgid: pg.id.into(),
+                    deep: run.deep,
+                    running: pg.scrub.run().is_some(),
+                    objects_done: run.objects,
+                    objects: pg.info.objects.max(run.objects),
+                }));
+            }
+        }
+        report
     }
 
     pub(super) fn dump_ops(&self, now: Instant) -> Ops {

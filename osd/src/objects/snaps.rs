@@ -18,6 +18,7 @@ pub use common::{COMMON_ATTR, Common, load_common};
 pub(crate) use first_index::move_first_index;
 pub use set::SnapSet;
 pub(crate) use set::seq_of;
+pub(crate) use trim::next_in_index;
 pub use trim::{first_clone, trim};
 
 use crate::objects::ops::{ObjectInfo, SNAPSET_ATTR};

@@ -65,7 +65,7 @@ impl Pg {
         self.peering.restart();
         self.backfill_targets.clear();
         self.clean = false;
-        self.trimming.restart();
+        self.trimming = Default::default();
         self.recovery_reset(ctx);
         self.lease.start_interval(ctx.now);
         self.replica_reads = Default::default();
@@ -156,10 +156,7 @@ impl Pg {
             }
             State::WaitUpThru => self.check_up_thru(ctx),
             State::Active => {
-                let pool = map.pool(self.id.pool);
-                if !pool.is_some_and(|pool| self.trimming.has_done(&pool.removed_snaps)) {
-                    self.trimming.restart();
-                }
+                self.snap_trim_tick(ctx);
                 self.recovery_tick(ctx);
             }
             _ => {}

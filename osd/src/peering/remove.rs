@@ -4,6 +4,7 @@
 use crate::log::{BackfillMark, persist};
 use crate::objects::stored::{remove_object, stored_version};
 use crate::pg::lifecycle::REMOVING;
+use crate::pg::shared::{Admission, Task, UNIT_SIZE_MAX};
 use crate::pg::{Pg, PgContext, State};
 use crate::token::PgPurpose;
 use nacre_store::StoreError;
@@ -53,6 +54,7 @@ impl Pg {
     /// at `since`. It has no log and no history, so it can neither serve nor vouch for anything.
     pub(crate) fn cancel_removal(&mut self, ctx: &mut PgContext<'_>, since: Epoch, sure: bool) {
         reached("removal: cancelled");
+        ctx.shared.budget.forget(ctx.now, self.id);
         ctx.log(LogLevel::Info, format!("PG {}: placed here again, removal cancelled", self.id));
         let old = std::mem::replace(self, Pg::phantom(self.id, &ctx.map, since, ctx.me(), ctx.now));
         self.members.sure = sure;
@@ -79,8 +81,12 @@ impl Pg {
         if *self.state() != State::Removing {
             return;
         }
+        // An OSD that is down has no clients, and may wait for the removal to rejoin the cluster.
+        let is_urgent = ctx.lacks_space(&[self.me]) || !ctx.map.is_up(self.me);
+        let Admission::Now(size) = ctx.admit(self.id, Task::Removal, is_urgent) else { return };
+
         let (first, end) = ObjectId::pg_key_range(self.id, self.pg_num);
-        let batch = ctx.config.tunables.remove_objects_batch.max(1);
+        let batch = (ctx.config.tunables.remove_objects_batch * size / UNIT_SIZE_MAX).max(1);
         let objects = match ctx.store.list(&first, true, &end, batch) {
             Ok(objects) => objects,
             Err(error) => return Pg::store_error(ctx, &error),
@@ -89,11 +95,16 @@ impl Pg {
             let mut t = Transaction::new(self.id);
             persist::remove_all(&mut t);
             ctx.submit_unwatched(t);
+            ctx.shared.budget.forget(ctx.now, self.id);
             ctx.requests.removed.insert(self.id);
             return;
         }
         match self.removal_of(ctx, &objects) {
-            Ok(t) => ctx.submit(self.id, self.interval(), PgPurpose::Removal, t),
+            Ok(t) => {
+                // Nothing but the report of progress reads the count of a copy that is being removed.
+                self.info.objects = self.info.objects.saturating_sub(objects.len() as u64);
+                ctx.submit(self.id, self.interval(), PgPurpose::Removal, t);
+            }
             Err(error) => Pg::store_error(ctx, &error),
         }
     }

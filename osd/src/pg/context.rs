@@ -1,7 +1,7 @@
 //! What a PG sees of the world during one step, and how it acts on it: time, the map, the store,
 //! the outbox.
 
-use super::shared::{OsdShared, ShardPacket};
+use super::shared::{Admission, OsdShared, ShardPacket, Task};
 use crate::stages::StageLog;
 use crate::token::{PgPurpose, Purpose, Tokens};
 use crate::{OsdConfig, OsdEffect};
@@ -173,6 +173,21 @@ impl PgContext<'_> {
     /// Has the driver write a line to the daemon's own log, not to the cluster log.
     pub fn log(&mut self, level: LogLevel, text: impl Into<String>) {
         self.out.push(OsdEffect::Log { level, text: text.into() });
+    }
+
+    /// Asks the OSD's budget for one unit of a PG's background work.
+    pub(crate) fn admit(&mut self, pg: PgId, task: Task, is_urgent: bool) -> Admission {
+        self.shared.budget.admit(self.now, self.wall_ms, (pg, task), is_urgent)
+    }
+
+    /// Whether one of these OSDs is so full that work which frees its space must not wait.
+    pub(crate) fn lacks_space(&self, osds: &[OsdId]) -> bool {
+        let (ratios, fullness) = (self.map.ratios(), &self.shared.fullness);
+        let used = |&osd: &OsdId| match osd == self.me() {
+            true => fullness.own(self.store.usage()),
+            false => fullness.of(osd),
+        };
+        osds.iter().map(used).any(|used| used >= ratios.nearfull_permille)
     }
 
     /// Whether this OSD takes no more backfill, which makes a copy here larger or does not.

@@ -4,10 +4,12 @@
 //! member it fills. Slots granted to other primaries expire unless renewed, so that a lost release
 //! costs time, not a slot.
 
+mod budget;
 mod fullness;
 mod job_places;
 mod throttle;
 
+pub(crate) use budget::{Admission, Hours, Task, UNIT_SIZE_MAX};
 pub use fullness::{Fullness, used_permille};
 pub use throttle::Throttle;
 
@@ -49,6 +51,9 @@ pub struct OsdShared {
     remote: BTreeMap<PgId, Instant>,
     remote_waiting: Vec<Claim>,
     pub throttle: Throttle,
+    pub(crate) budget: budget::Budget,
+    /// The times that a PG has taken removed snapshots off a clone since the start.
+    pub(crate) clones_trimmed: u64,
     scrubbing: Option<PgId>,
     /// First come; the slot goes to the first of them when it is free.
     scrub_waiting: VecDeque<PgId>,
@@ -104,6 +109,8 @@ impl OsdShared {
             remote: BTreeMap::new(),
             remote_waiting: Vec::new(),
             throttle: Throttle::new(tunables.recovery_objects_max),
+            budget: Default::default(),
+            clones_trimmed: 0,
             scrubbing: None,
             scrub_waiting: VecDeque::new(),
             fullness: Fullness::default(),
@@ -214,7 +221,18 @@ impl OsdShared {
     /// than usual.
     pub fn client_op_took(&mut self, now: Instant, took: Duration, bytes: u64) {
         let is_filled = self.remote.values().any(|expires| *expires > now);
+        self.throttle.has_tasks = self.budget.is_active();
         self.throttle.client_op_took(now, took, bytes, is_filled);
+    }
+
+    /// The PGs that are to ask the budget for a unit now.
+    pub(crate) fn budget_turns(&mut self, now: Instant) -> Vec<budget::Claim> {
+        let is_filled = self.remote.values().any(|expires| *expires > now);
+        let load = budget::Load {
+            is_recovering: is_filled || self.throttle.is_busy(),
+            clients_percent: self.throttle.clients_percent(now),
+        };
+        self.budget.turns(now, load)
     }
 
     /// One PG is scrubbed at a time. Whoever may not now is told by [`OsdShared::scrub_ended`] when
@@ -238,6 +256,12 @@ impl OsdShared {
         }
         self.scrubbing = None;
         self.scrub_waiting.pop_front()
+    }
+
+    /// The PG does not want the slot now. Returns the PG whose turn it is, if the slot is free.
+    pub(crate) fn scrub_declined(&mut self, pg: PgId) -> Option<PgId> {
+        self.scrub_waiting.retain(|&waiting| waiting != pg);
+        self.scrub_waiting.pop_front_if(|_| self.scrubbing.is_none())
     }
 
     /// PGs that hold this OSD's own slots, and those of other primaries that it gave a slot.

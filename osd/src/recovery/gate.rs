@@ -62,22 +62,27 @@ impl Pg {
         };
         let flags = ctx.map.flags();
         let size = ctx.map.pool(self.id.pool).map_or(0, |pool| pool.size as usize);
+        let only_moves = self.only_moves(work, size);
         let holding: &[Flag] = match work {
-            _ if self.only_moves(work, size) => {
-                &[Flag::NoRecover, Flag::NoBackfill, Flag::NoRebalance]
-            }
+            _ if only_moves => &[Flag::NoRecover, Flag::NoBackfill, Flag::NoRebalance],
             Work::Recovery => &[Flag::NoRecover],
             Work::Backfill => &[Flag::NoBackfill],
         };
         let flag = holding.iter().copied().find(|&flag| flags.contains(flag));
-        if flag.is_some() && self.recovery.gate.held_by().is_none() {
+        // A move can wait for the permitted hours, unless it may relieve a full OSD.
+        let restriction = ctx.shared.budget.hours.restriction(ctx.wall_ms);
+        let restriction =
+            restriction.filter(|_| only_moves && !ctx.lacks_space(&self.members.acting));
+        let hold =
+            flag.map(|flag| Needs::Flag(flag.as_str().into())).or(restriction.map(|it| it.needs()));
+        let held = hold.is_some();
+        if held && self.recovery.gate.held_by().is_none() {
             // PGs that the flag does not pause need the slots.
             let since = self.recovery.gate.since();
             self.close_gate(ctx);
             self.recovery.gate.turn_to(Some(work), since);
         }
-        self.recovery.gate.hold(flag);
-        let held = flag.is_some();
+        self.recovery.gate.hold(hold);
         if held {
             self.recovery.gate.retry_full(ctx.now);
             self.stop_draining(ctx);
@@ -229,7 +234,7 @@ impl Pg {
         let gate = &self.recovery.gate;
         let needs = match gate.work() {
             _ if gate.too_full() => Needs::Space(gate.all_too_full()),
-            Some(_) if let Some(flag) = gate.held_by() => Needs::Flag(flag.as_str().into()),
+            Some(_) if let Some(needs) = gate.held_by() => needs.clone(),
             Some(_) if !gate.has_own() => Needs::RecoverySlot(self.me),
             Some(work) => {
                 let filled = self.filled(work);

@@ -23,6 +23,7 @@ impl Pg {
         }
         ctx.requests.kick.extend(ctx.shared.release_local(self.id));
         self.release_remote(ctx);
+        ctx.shared.budget.forget(ctx.now, self.id);
         self.scrub_reset(ctx);
         self.coding_reset(ctx);
         self.recovery = Recovery::default();

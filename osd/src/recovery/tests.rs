@@ -187,6 +187,7 @@ fn backfill_interrupted_goes_on_from_its_mark_and_leftovers_go() {
     c.write(&object("o100"), 0, bytes(5, 50));
     c.change(|map, step| step.osd_mut(map, out).unwrap().weight = WEIGHT_IN);
     c.settle();
+    c.run_until("it is recounted", |c| !c.osds[&out].pg(PG).unwrap().has_estimated_counts());
     c.assert_copies_agree();
 }
 

@@ -228,6 +228,9 @@ impl Pg {
         self.answer_committed_dups(ctx);
         self.deliver_watch(ctx);
         self.recovery_on_commit(ctx);
+        if self.trimming.unit_end.is_some() {
+            self.snap_trim_on_commit(ctx);
+        }
     }
 
     /// Sends again what a member has not acknowledged for a while: its session may have dropped.

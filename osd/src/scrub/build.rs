@@ -8,13 +8,16 @@ use crate::pg::{Pg, PgContext};
 use crate::token::PgPurpose;
 use bytes::Bytes;
 use nacre_store::{OSD_META, ObjectStore, StoreError};
-use nacre_types::{BLOCK_U64, ObjectId, OsdId, checksum, fnv1a64};
+use nacre_types::{BLOCK_U64, ObjectId, OsdId, RangeSet, checksum, fnv1a64};
 use nacre_wire::messages::{LogLevel, ScrubMap, ScrubObject, ScrubRequest};
 use nacre_wire::{Data, ObjectName, Transaction};
 use std::collections::VecDeque;
+use std::ops::Range;
 
 /// Data read at once: whole blocks.
 const READ_BYTES: u64 = 512 << 10;
+/// The digest of an object's data takes the checksums of so many blocks at a time.
+const DIGEST_BLOCKS: usize = 128;
 const OMAP_PAGE: usize = 1000;
 
 /// What the index of series says of an object is looked at, too: nobody else would notice.
@@ -51,6 +54,7 @@ impl Pg {
             at_version: decode_version(request.at_version),
             left: None,
             current: None,
+            previous: None,
             done: Vec::new(),
         });
         self.scrub_retry(ctx);
@@ -79,7 +83,11 @@ impl Pg {
         loop {
             let Some(builder) = &mut self.scrub.builder else { return };
             if builder.current.is_some() {
-                return self.read_on(ctx);
+                self.read_on(ctx);
+                if self.scrub.builder.as_ref().is_some_and(|builder| builder.current.is_some()) {
+                    return;
+                }
+                continue;
             }
             let Some(object) = builder.left.as_mut().and_then(VecDeque::pop_front) else { break };
             let deep = builder.request.deep;
@@ -89,7 +97,7 @@ impl Pg {
             match described {
                 Ok(record) if deep && record.size > 0 => {
                     builder.current =
-                        Some(Current { object, record, offset: 0, token: 0, digest: 0 });
+                        Some(begin(ctx.store, object, record, builder.previous.take()));
                 }
                 Ok(record) => {
                     builder.done.push(ScrubObject { data_crc: deep.then_some(0), ..record })
@@ -123,22 +131,22 @@ impl Pg {
         }
     }
 
-    /// Reads the next piece of the current object, or takes it as done.
+    /// Reads the next piece of the current object that is not verified, or takes it as done.
     fn read_on(&mut self, ctx: &mut PgContext<'_>) {
         let interval = self.interval();
         let token = self.transfers.next_number();
         let Some(builder) = &mut self.scrub.builder else { return };
         let Some(current) = &mut builder.current else { return };
-        if current.offset >= current.record.size {
-            if let Some(Current { record, digest, .. }) = builder.current.take() {
-                builder.done.push(ScrubObject { data_crc: Some(digest), ..record });
-            }
-            return self.build(ctx);
-        }
-        let length = READ_BYTES.min(current.record.size - current.offset);
-        current.token = token;
-        let (object, offset) = (current.object.clone(), current.offset);
-        ctx.read(self.id, interval, PgPurpose::Scrub(token), &object, offset, length);
+        let Some(piece) = next_piece(current) else {
+            builder
+                .done
+                .push(ScrubObject { data_crc: Some(digest(current)), ..current.record.clone() });
+            builder.previous = builder.current.take();
+            return;
+        };
+        let (offset, length) = (piece.start, piece.end - piece.start);
+        (current.token, current.reading) = (token, piece);
+        ctx.read(self.id, interval, PgPurpose::Scrub(token), &current.object, offset, length);
     }
 
     pub(crate) fn scrub_on_committed(&mut self, _ctx: &mut PgContext<'_>, _token: u64) {}
@@ -157,27 +165,74 @@ impl Pg {
         if current.token != token {
             return;
         }
+        let Range { start, end } = current.reading;
         match result {
             Ok(data) => {
                 // The bytes were verified against these, so they stand for the data.
-                let crcs = data.crcs.iter().flat_map(|crc| crc.to_le_bytes());
-                let chained: Vec<u8> =
-                    current.digest.to_le_bytes().into_iter().chain(crcs).collect();
-                current.digest = checksum::crc32(&chained);
+                current.crcs[blocks(start..end)].copy_from_slice(&data.crcs);
+                current.verified.insert(start, end);
             }
             Err(error) => {
                 let block = match error {
                     StoreError::Checksum { block, .. } => block,
-                    _ => current.offset / BLOCK_U64,
+                    _ => start / BLOCK_U64,
                 };
                 current.record.read_error = true;
                 current.record.bad_blocks.push(block);
             }
         }
-        current.offset += READ_BYTES;
-        self.read_on(ctx);
+        self.build(ctx);
         self.recovery_advance(ctx);
     }
+}
+
+/// Begins with an object's data. Blocks that it shares with the object before were just verified.
+/// An object's clones lie next to each other, so a block is read once for all its snapshots.
+fn begin(
+    store: &dyn ObjectStore,
+    object: ObjectId,
+    record: ScrubObject,
+    previous: Option<Current>,
+) -> Current {
+    let (mut crcs, mut verified) = (vec![0; blocks(0..record.size).end], RangeSet::new());
+    if let Some(previous) = previous.filter(|previous| previous.object.hash == object.hash) {
+        // If a map does not decode, nothing is shared, and the read reports the damage.
+        let mut shared = store.shared_ranges(&previous.object, &object).unwrap_or_default();
+        shared.remove(record.size, u64::MAX);
+        for (start, end) in shared.iter() {
+            // What could not be read is read again, so that each object with the damage is named.
+            if previous.verified.contains(start, end) {
+                crcs[blocks(start..end)].copy_from_slice(&previous.crcs[blocks(start..end)]);
+                verified.insert(start, end);
+            }
+        }
+    }
+    Current { object, record, token: 0, reading: 0..0, crcs, verified }
+}
+
+/// The first range after the last read that is not verified.
+fn next_piece(current: &Current) -> Option<Range<u64>> {
+    let mut start = current.reading.end;
+    if let Some((first, end)) = current.verified.next_from(start)
+        && first == start
+    {
+        start = end;
+    }
+    let verified_from = current.verified.next_from(start).map_or(u64::MAX, |(first, _)| first);
+    let end = verified_from.min(start + READ_BYTES).min(current.record.size);
+    (start < end).then_some(start..end)
+}
+
+/// The checksum of all data. Members of every release must compute the same.
+fn digest(current: &Current) -> u32 {
+    current.crcs.chunks(DIGEST_BLOCKS).fold(0, |digest: u32, crcs| {
+        let numbers = [digest].into_iter().chain(crcs.iter().copied());
+        checksum::crc32(&numbers.flat_map(u32::to_le_bytes).collect::<Vec<u8>>())
+    })
+}
+
+fn blocks(bytes: Range<u64>) -> Range<usize> {
+    (bytes.start / BLOCK_U64) as usize..bytes.end.div_ceil(BLOCK_U64) as usize
 }
 
 /// All but the data.

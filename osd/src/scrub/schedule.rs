@@ -4,7 +4,25 @@ use crate::pg::{Pg, PgContext};
 use nacre_maps::Flag;
 use std::time::Duration;
 
+const DAY_MS: u64 = 86_400_000;
+
 impl Pg {
+    /// Whether a scrub ignores pauses and permitted hours: it was ordered, or it is so late that rot
+    /// could go unseen. That is shortly before health reports `PG_NOT_DEEP_SCRUBBED`.
+    pub(super) fn scrub_is_urgent(&self, ctx: &PgContext<'_>, deep: bool) -> bool {
+        let Some(pool) = ctx.map.pool(self.id.pool) else { return false };
+        let (history, tunables) = (&self.info.history, &ctx.config.tunables);
+        let seconds = |option: &str, default: Duration| {
+            pool.seconds_option(option).unwrap_or(default.as_secs())
+        };
+        let interval = seconds("deep_scrub_interval", tunables.deep_scrub_interval)
+            .max(seconds("scrub_min_interval", tunables.scrub_interval));
+        let last = if deep { history.last_deep_scrub_ms } else { history.last_scrub_ms };
+        let age_ms =
+            ctx.wall_ms.saturating_sub(last.max(pool.created_ms).max(ctx.map.created_ms()));
+        self.scrub.is_ordered() || age_ms > (2000 * interval).max(DAY_MS)
+    }
+
     /// The scrub to begin now, if any: whether it is deep, and whether it repairs.
     pub(super) fn due(&mut self, ctx: &mut PgContext<'_>) -> Option<(bool, bool)> {
         if let Some(asked) = self.scrub.asked() {

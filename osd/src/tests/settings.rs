@@ -5,7 +5,7 @@ use nacre_maps::ConfigMap;
 use nacre_types::{Epoch, OsdId};
 use std::time::Duration;
 
-fn config(epoch: u64, settings: &[(&str, &str, &str)]) -> ConfigMap {
+pub(super) fn config(epoch: u64, settings: &[(&str, &str, &str)]) -> ConfigMap {
     let mut config = ConfigMap { epoch: Epoch(epoch), ..ConfigMap::default() };
     for (who, name, value) in settings {
         config.set(who, name, Some((*value).into()));

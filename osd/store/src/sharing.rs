@@ -18,6 +18,7 @@ impl<K: Kv> Store<K> {
             for (at, block) in (first..blocks).take(SHARD_BLOCKS).enumerate() {
                 if ours.blocks[at] != 0
                     && ours.blocks[at] == theirs.blocks[at]
+                    && ours.crcs[at] == theirs.crcs[at]
                     && ours.patches_of(at).eq(theirs.patches_of(at))
                 {
                     shared.insert(block * BLOCK_U64, (block + 1) * BLOCK_U64);

@@ -4,6 +4,8 @@
 //! A command travels as its word and a JSON object of arguments. Older OSDs lack some fields of the
 //! answers, which then have their default.
 
+#[doc(hidden)]
+pub mod background;
 pub mod explain;
 pub mod perf;
 pub mod pg;

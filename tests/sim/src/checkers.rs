@@ -20,3 +20,4 @@ pub mod shards;
 pub mod shared_disks;
 pub mod splits;
 pub mod subvolumes;
+pub mod trimming;

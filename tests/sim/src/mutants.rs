@@ -410,6 +410,11 @@ fn options(bug: Mutant, seed: u64) -> Options {
         CloneNotMade | TrimTakesClone | CloneUncounted => {
             Options { faults: faults("crash"), images: true, ..busy }
         }
+        TrimSkipsMissing => Options {
+            faults: faults("crash,reweight"),
+            fault_interval: Duration::from_secs(1),
+            ..options(RollbackIgnored, seed)
+        },
         SourceNotAwaited => Options {
             faults: faults("crash,reweight,buggify"),
             fault_interval: Duration::from_secs(1),

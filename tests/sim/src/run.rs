@@ -371,6 +371,7 @@ fn judge(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
         (0..SERVERS).for_each(|at| cluster.crash_mds(at));
         cluster.run_for(SETTLED);
     }
+    checkers::trimming::check(cluster)?;
     audit::accounts(cluster)?;
     scrub(cluster)?;
     checkers::shards::check(cluster)?;

@@ -152,6 +152,10 @@ impl Walk<'_> {
                     Some("nacre qos ls".into()),
                 );
             }
+            Needs::Refusal(what) if !wait.is_operation() => {
+                self.leaf(Cause::Throttle, primary, format!("{primary} waits for {what}"));
+                self.step("see its background work", Some("nacre background status".into()));
+            }
             Needs::Room => {
                 self.leaf(
                     Cause::Throttle,

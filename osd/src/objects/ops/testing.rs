@@ -34,6 +34,8 @@ pub struct ModelStore {
     pub freed_bytes: u64,
     /// Reads of fewer bytes are not done before this is smaller.
     pub slow_below: u64,
+    /// How often the index of objects was searched.
+    pub index_scans: std::cell::Cell<u64>,
     slow: Vec<(u64, StoreEvent)>,
     events: VecDeque<StoreEvent>,
 }
@@ -231,6 +233,7 @@ impl ObjectStore for ModelStore {
         end: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StoreError> {
+        self.index_scans.set(self.index_scans.get() + u64::from(pg == nacre_store::OBJECT_INDEX));
         for ((of, key), value) in self.meta.range((pg, first.to_vec())..) {
             if *of != pg || (!end.is_empty() && key[..] >= *end) || !visit(key, value) {
                 break;

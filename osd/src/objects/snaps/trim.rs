@@ -1,7 +1,8 @@
 //! Trimming: clones give up the snapshots that were removed, and go when they serve none any more.
 
 use super::{
-    COMMON_ATTR, Common, SnapSet, add_to_index, index_key, index_prefix, remove_from_index,
+    COMMON_ATTR, Common, INDEX_PREFIX, SnapSet, add_to_index, index_key, index_prefix,
+    remove_from_index,
 };
 use crate::objects::ops::{INFO_ATTR, Mutation, ObjectInfo, SNAPSET_ATTR, wire_version};
 use crate::objects::series;
@@ -22,35 +23,37 @@ pub fn first_clone(
     snaps: Range<u64>,
     skips: &dyn Fn(&ObjectId) -> bool,
 ) -> Result<Option<(SnapId, ObjectId)>, StoreError> {
-    let key = |snap: u64, object: &[u8]| [&index_prefix(SnapId(snap))[..], object].concat();
-    let prefix = key(0, &[]).len();
-    let mut snap = snaps.start;
-    while snap < snaps.end {
-        let mut found = None;
-        // Where to go on: the next snapshot that has clones, whichever objects they are of.
-        let mut next = snaps.end;
-        store.meta_scan(
-            OBJECT_INDEX,
-            &key(snap, first),
-            &key(snaps.end, &[]),
-            &mut |entry, _| {
-                let (of, object) = entry.split_at(prefix.min(entry.len()));
-                let of = of.last_chunk().map_or(snaps.end, |raw| u64::from_be_bytes(*raw));
-                if object < &first[..] || object >= &end[..] {
-                    next = if of > snap { of } else { of + 1 };
-                    return false;
-                }
-                found = ObjectId::from_key(object).filter(|clone| !skips(clone));
-                snap = of;
-                found.is_none()
-            },
-        )?;
-        if let Some(clone) = found {
-            return Ok(Some((SnapId(snap), clone)));
+    let (mut snap, mut from) = (snaps.start, first.clone());
+    while snap < snaps.end
+        && let Some((of, key)) =
+            next_in_index(store, (SnapId(snap), &from), (SnapId(snaps.end - 1), end))?
+    {
+        if key < *first || key >= *end {
+            (snap, from) = (of.0 + u64::from(key >= *end), first.clone());
+        } else if let Some(clone) = ObjectId::from_key(&key).filter(|clone| !skips(clone)) {
+            return Ok(Some((of, clone)));
+        } else {
+            (snap, from) = (of.0, [&key[..], &[0]].concat());
         }
-        snap = next;
     }
     Ok(None)
+}
+
+/// The first entry of the index in a half-open range, with one seek. The bounds and the result are
+/// each a snapshot and the key of a clone.
+pub(crate) fn next_in_index(
+    store: &dyn ObjectStore,
+    from: (SnapId, &[u8]),
+    end: (SnapId, &[u8]),
+) -> Result<Option<(SnapId, Vec<u8>)>, StoreError> {
+    let entry = |(snap, key): (SnapId, &[u8])| [&index_prefix(snap)[..], key].concat();
+    let mut found = None;
+    store.meta_scan(OBJECT_INDEX, &entry(from), &entry(end), &mut |entry, _| {
+        let parts = entry.strip_prefix(INDEX_PREFIX).and_then(<[u8]>::split_first_chunk);
+        found = parts.map(|(snap, key)| (SnapId(u64::from_be_bytes(*snap)), key.to_vec()));
+        found.is_none()
+    })?;
+    Ok(found)
 }
 
 /// Takes the pool's removed snapshots off one clone: `None` if the clone serves none of them and

@@ -60,6 +60,8 @@ pub struct Throttle {
     /// Operations since the last adjustment, and how many of them were slow.
     operations: u32,
     slow: u32,
+    /// The budget has work. It rests by the same measure of what clients suffer.
+    pub(super) has_tasks: bool,
 }
 
 impl Throttle {
@@ -80,6 +82,7 @@ impl Throttle {
             usual: USUAL_START,
             operations: 0,
             slow: 0,
+            has_tasks: false,
         }
     }
 
@@ -146,6 +149,16 @@ impl Throttle {
         !self.starved.is_empty() || !self.rebalancing.is_empty()
     }
 
+    /// Whether objects are on their way, or wait for their turn.
+    pub(super) fn is_busy(&self) -> bool {
+        self.objects > 0 || self.has_waiters()
+    }
+
+    /// The pause that clients need after background work, in percent of what it took.
+    pub(super) fn clients_percent(&self, now: Instant) -> u32 {
+        if now.since(self.last_client_op) > CLIENTS_IDLE { 0 } else { self.pause_percent }
+    }
+
     /// The PGs whose turn it is now.
     #[must_use]
     pub fn turns(&mut self, now: Instant) -> BTreeSet<PgId> {
@@ -174,18 +187,22 @@ impl Throttle {
     pub fn client_op_took(&mut self, now: Instant, took: Duration, bytes: u64, is_filled: bool) {
         let units = 1 + bytes / UNIT_BYTES;
         let took = took / u32::try_from(units).unwrap_or(u32::MAX);
-        let recovers = is_filled || self.objects > 0 || self.has_waiters();
+        let recovers = is_filled || self.is_busy();
         let were_idle = now.since(std::mem::replace(&mut self.last_client_op, now)) > CLIENTS_IDLE;
-        if !recovers {
+        let is_undisturbed = !recovers && !self.has_tasks;
+        if is_undisturbed {
             self.learn(took);
         }
         // It begins carefully: the other way round clients suffer until that is noticed.
-        if !recovers || were_idle {
+        if is_undisturbed || were_idle {
             return self.restart(now);
         }
         self.operations += 1;
         self.slow += u32::from(took > self.usual * SLOW_TIMES);
         self.adjust(now);
+        if !recovers {
+            self.limit = OBJECTS_MIN;
+        }
     }
 
     /// Moves what is usual by a little: up or down so that in the end the wanted share is slower.

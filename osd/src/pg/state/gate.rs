@@ -1,8 +1,7 @@
 //! What a primary has of the slots that recovery and backfill need, its own OSD's and those of the
 //! OSDs it fills.
 
-use nacre_maps::Flag;
-use nacre_types::{Instant, OsdId, mutant};
+use nacre_types::{Instant, Needs, OsdId, mutant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -30,7 +29,7 @@ pub struct Gate {
     renewed: Instant,
     /// Until when they are left alone.
     too_full: BTreeMap<OsdId, Instant>,
-    held_by_flag: Option<Flag>,
+    held_by: Option<Needs>,
     /// Since when there is this work.
     since: Instant,
 }
@@ -38,7 +37,7 @@ pub struct Gate {
 impl Gate {
     /// Whether this OSD's own slot is there and no flag forbids the work. Others' slots may lack.
     pub fn is_open(&self) -> bool {
-        self.local && self.held_by_flag.is_none()
+        self.local && self.held_by.is_none()
     }
 
     /// What the slots are wanted for; `None` while there is nothing to do.
@@ -63,14 +62,14 @@ impl Gate {
         (work, granted)
     }
 
-    /// Whether one of the cluster's flags forbids the work.
-    pub fn held_by(&self) -> Option<Flag> {
-        self.held_by_flag
+    /// The flag or the pause that forbids the work, if one does.
+    pub fn held_by(&self) -> Option<&Needs> {
+        self.held_by.as_ref()
     }
 
-    /// Notes whether one of the cluster's flags forbids the work.
-    pub fn hold(&mut self, held: Option<Flag>) {
-        self.held_by_flag = held;
+    /// Notes the flag or the pause that forbids the work.
+    pub fn hold(&mut self, held: Option<Needs>) {
+        self.held_by = held;
     }
 
     /// Whether this OSD's own slot is there.

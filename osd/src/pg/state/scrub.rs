@@ -2,7 +2,7 @@
 //! is making for one.
 
 use bytes::Bytes;
-use nacre_types::{EVersion, Instant, ObjectId, OsdId};
+use nacre_types::{EVersion, Instant, Needs, ObjectId, OsdId, RangeSet};
 use nacre_wire::messages::{ScrubObject, ScrubRequest};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -10,6 +10,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 #[derive(Debug, Default)]
 pub struct Scrub {
     run: Option<Run>,
+    /// The run that was interrupted or deferred, to go on from its mark.
+    suspended: Option<Run>,
+    /// An administrator has asked for the scrub that runs or is wanted.
+    is_ordered: bool,
+    /// What keeps a scrub back that would run otherwise.
+    pub deferral: Option<Needs>,
     /// Found by the last scrub and not repaired since.
     errors: u64,
     /// What the last deep scrub found. A shallow one reads no data, and so cannot take it back.
@@ -40,6 +46,8 @@ pub struct Run {
     pub repair: bool,
     /// It checks a repair, and so repairs nothing unasked: a disk may spoil every copy it gets.
     pub is_recheck: bool,
+    /// The OSDs whose copies it compares.
+    pub members: BTreeSet<OsdId>,
     pub mark: Bytes,
     pub chunk: Option<Chunk>,
     pub errors: u64,
@@ -82,19 +90,38 @@ impl Scrub {
         self.run.as_mut()
     }
 
-    /// A run begins: what was wanted, or is due.
-    pub fn begin(&mut self, deep: bool, repair: bool) {
+    /// The run that has come some way, whether it is running or suspended.
+    pub fn progress(&self) -> Option<&Run> {
+        self.run.as_ref().or(self.suspended.as_ref())
+    }
+
+    /// Whether an administrator waits for the scrub, or for the check of a repair.
+    pub fn is_ordered(&self) -> bool {
+        self.is_ordered || self.verify || self.progress().is_some_and(|run| run.is_recheck)
+    }
+
+    /// A run begins: what was wanted, or is due. A suspended run of that kind goes on instead,
+    /// unless there is a copy whose first part it has not seen.
+    pub fn begin(&mut self, deep: bool, repair: bool, members: BTreeSet<OsdId>) {
         let is_recheck = self.verify && self.wanted.is_none();
         if self.wanted.take().is_none() {
             self.verify = false;
         }
         self.last_id += 1;
         let (id, mark, chunk) = (self.last_id, Bytes::new(), None);
+        if let Some(run) = self.suspended.take()
+            && (run.deep, run.repair) == (deep, repair)
+            && members.is_subset(&run.members)
+        {
+            self.run = Some(Run { id, members, ..run });
+            return;
+        }
         self.run = Some(Run {
             id,
             deep,
             repair,
             is_recheck,
+            members,
             mark,
             chunk,
             errors: 0,
@@ -112,12 +139,8 @@ impl Scrub {
         }
         self.errors = run.errors.max(self.deep_errors);
         (self.verify, self.due_ms) = (run.repaired > 0, None);
+        self.is_ordered &= self.wanted.is_some();
         Some(run)
-    }
-
-    /// Drops the run and what it has counted. Unlike after `interrupt`, it is not wanted again.
-    pub fn give_up(&mut self) {
-        self.run = None;
     }
 
     /// The earliest time at which to try to begin a run.
@@ -182,9 +205,9 @@ impl Scrub {
         self.inconsistent.insert(object.clone())
     }
 
-    /// What is still wrong is found again. False if nothing was.
-    pub fn forget_inconsistent(&mut self) -> bool {
-        !std::mem::take(&mut self.inconsistent).is_empty()
+    /// What is still wrong is found again.
+    pub fn forget_inconsistent(&mut self) {
+        self.inconsistent.clear();
     }
 
     /// Whether a scrub runs or is wanted, or this copy is describing a chunk for one.
@@ -194,8 +217,13 @@ impl Scrub {
 
     /// The interval ended. What was found and wanted stays; what ran is wanted again.
     pub fn interrupt(&mut self) {
-        if let Some(run) = self.run.take() {
-            self.wanted.get_or_insert((run.deep, run.repair));
+        // If another scrub is wanted, that is for all objects, also those that this run has passed.
+        if let Some(run) = self.run.take()
+            && self.wanted.is_none()
+        {
+            self.wanted = Some((run.deep, run.repair));
+            // Errors are looked for again, because a new interval forgets their repairs.
+            self.suspended = (run.errors == 0).then_some(Run { chunk: None, ..run });
         }
         (self.builder, self.due_ms) = (None, None);
     }
@@ -203,17 +231,21 @@ impl Scrub {
     /// Takes a waiting scrub, and returns whether it is deep. A repair stays: its result can depend
     /// on which OSD is the primary.
     pub(crate) fn take_wanted(&mut self) -> Option<bool> {
-        self.wanted.take_if(|(_, repair)| !*repair).map(|(deep, _)| deep)
+        let (deep, _) = self.wanted.take_if(|(_, repair)| !*repair)?;
+        (self.suspended, self.is_ordered) = (None, false);
+        Some(deep)
     }
 
     /// What a child inherits: a scrub that was requested covers its objects too.
     pub fn for_child(&self) -> Scrub {
-        Scrub { run: None, builder: None, inconsistent: self.inconsistent.clone(), ..*self }
+        let inconsistent = self.inconsistent.clone();
+        Scrub { run: None, suspended: None, deferral: None, builder: None, inconsistent, ..*self }
     }
 
     /// After a split. Error counts name no objects, so a deep scrub finds out whose they are.
     pub fn narrow(&mut self, owns: impl Fn(&ObjectId) -> bool, has_errors: bool) {
         self.inconsistent.retain(owns);
+        self.suspended = None;
         self.verify |= has_errors;
     }
 
@@ -222,6 +254,7 @@ impl Scrub {
         if self.run.is_none() {
             self.wanted_since = now;
         }
+        (self.suspended, self.is_ordered, self.next_try) = (None, true, Instant::ZERO);
         let does = |(is_deep, repairs): (bool, bool)| is_deep >= deep && repairs >= repair;
         if self.run.as_ref().is_some_and(|run| does((run.deep, run.repair)))
             || self.wanted.is_some_and(does)
@@ -230,7 +263,6 @@ impl Scrub {
         }
         let (also_deep, also_repair) = self.wanted.unwrap_or_default();
         self.wanted = Some((deep || also_deep, repair || also_repair));
-        self.next_try = Instant::ZERO;
     }
 
     /// Errors of the last scrub that are not repaired, and inconsistent objects found since.
@@ -262,6 +294,8 @@ pub struct Builder {
     /// `None` until this copy has applied all that the primary had.
     pub left: Option<VecDeque<ObjectId>>,
     pub current: Option<Current>,
+    /// The object that was read before it, with which it may share blocks.
+    pub previous: Option<Current>,
     pub done: Vec<ScrubObject>,
 }
 
@@ -270,7 +304,10 @@ pub struct Builder {
 pub struct Current {
     pub object: ObjectId,
     pub record: ScrubObject,
-    pub offset: u64,
+    /// The read that is under way.
     pub token: u64,
-    pub digest: u32,
+    pub reading: std::ops::Range<u64>,
+    /// The checksum of each block, which is known in the ranges that are `verified`.
+    pub crcs: Vec<u32>,
+    pub verified: RangeSet,
 }
