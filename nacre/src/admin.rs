@@ -2,6 +2,7 @@
 //! and print the answer.
 
 pub mod auth;
+pub mod background;
 pub mod balancer;
 pub mod ca;
 pub mod config;

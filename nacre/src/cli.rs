@@ -78,6 +78,9 @@ enum Command {
     Df,
     /// Show the versions of daemons and connected clients.
     Versions,
+    /// Show, pause and schedule the OSDs' trimming, scrubbing and rebalancing.
+    #[command(subcommand)]
+    Background(admin::background::BackgroundCommand),
     /// Show and switch the balancer, which keeps the OSDs evenly filled.
     #[command(subcommand)]
     Balancer(admin::balancer::BalancerCommand),
@@ -254,6 +257,7 @@ impl Cli {
             Command::Dashboard(args) => args.run(&context).map(done),
             Command::Df => admin::status::df(&context).map(done),
             Command::Versions => admin::status::versions(&context).map(done),
+            Command::Background(command) => command.run(&context).map(done),
             Command::Balancer(command) => command.run(&context),
             Command::Upgrade(command) => command.run(&context),
             Command::History(command) => command.run(&context).map(done),

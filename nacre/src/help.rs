@@ -34,7 +34,7 @@ pub const GROUPS: &[Group] = &[
     ),
     ("Protect data", &["schedule", "backup", "restore", "mirror", "job"]),
     ("Place data", &["osd", "pg", "crush", "balancer", "stretch", "plans", "apply", "revert"]),
-    ("Administer", &["config", "auth", "ca", "mon", "mds", "recover", "history"]),
+    ("Administer", &["config", "background", "auth", "ca", "mon", "mds", "recover", "history"]),
     (
         "Serve and integrate",
         &["daemon", "nbd", "node", "csi", "operator", "ceph-libs", "completions", "man-pages"],

@@ -1,5 +1,6 @@
 //! What happens to a cluster over the years, and what the manual and the messages say to do.
 
+mod background;
 mod certificates;
 mod credentials;
 mod disks;

@@ -32,6 +32,8 @@ pub use explanation::{Cause, Explanation, Link, Step};
 pub use file::{FileExplanation, explain_file};
 pub use gather::explain;
 pub use question::{Operation, Question};
+#[doc(hidden)]
+pub use slow::ask_osds;
 pub use slow::{Blame, OsdTimes, OsdsAsked, Slowness, Spread, Stage, Times, why_slow};
 pub use top::{Top, TopRow, top, top_with_files};
 pub use top_files::FileTop;

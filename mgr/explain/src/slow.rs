@@ -13,7 +13,7 @@ mod spread;
 mod tests;
 
 pub use ask::OsdsAsked;
-pub(crate) use ask::ask_osds;
+pub use ask::ask_osds;
 pub use peers::OsdTimes;
 pub(crate) use report::time;
 pub use spread::Spread;

@@ -18,7 +18,9 @@ pub struct OsdsAsked {
     pub others: Vec<(OsdId, String)>,
 }
 
-pub(crate) async fn ask_osds<C: OsdCommand>(
+/// Returns the answers, and which OSDs gave none.
+#[doc(hidden)]
+pub async fn ask_osds<C: OsdCommand>(
     cluster: &Cluster,
     command: &C,
 ) -> Result<(BTreeMap<OsdId, C::Answer>, OsdsAsked)> {
