@@ -1,15 +1,19 @@
 //! Free space in blocks, rebuilt from the index at mount.
 //!
-//! Allocation goes on where the last one ended, prefers one contiguous run, and falls back to
-//! pieces, so that space that is there can always be used. Freed blocks wait in quarantine until a
-//! checkpoint has passed the record that freed them: before that, replaying an older record would
-//! find somebody else's data. Free blocks are lent for as long as the device discards them.
+//! Allocation goes on where the last one ended, prefers one contiguous run anywhere on the device,
+//! and falls back to the longest pieces, so that space that is there can always be used. Freed blocks
+//! wait in quarantine until a checkpoint has passed the record that freed them: before that,
+//! replaying an older record would find somebody else's data. Free blocks are lent for as long as the
+//! device discards them.
 
+mod long_runs;
+
+use long_runs::LongRuns;
 use nacre_types::checksum::BLOCK_U64;
 use nacre_types::{RangeSet, mutant};
 use std::collections::VecDeque;
 
-/// How many free ranges are looked at for a whole run before pieces are taken.
+/// How many free ranges after the cursor are looked at for a whole run, before the whole device is.
 const LOOK_MAX: usize = 64;
 /// Less than this, on all but the smallest devices, waits for a checkpoint that is due anyway.
 const RECLAIM_BYTES_MIN: u64 = 16 << 20;
@@ -17,6 +21,7 @@ const RECLAIM_BYTES_MIN: u64 = 16 << 20;
 #[derive(Debug)]
 pub(crate) struct Allocator {
     free: RangeSet,
+    long_runs: LongRuns,
     /// (record, first, count), in record order.
     quarantine: VecDeque<(u64, u64, u64)>,
     quarantined: u64,
@@ -33,6 +38,7 @@ impl Allocator {
         let cursor = free.iter().next().map_or(0, |r| r.0);
         let reserve = (total / 64).max(16).min(total / 4);
         Allocator {
+            long_runs: LongRuns::of(&free),
             free,
             quarantine: VecDeque::new(),
             quarantined: 0,
@@ -93,21 +99,32 @@ impl Allocator {
         if count > self.free.total() {
             return None;
         }
-        if let Some(first) = self.find(count) {
-            self.take(first, count);
-            return Some(vec![(first, count)]);
-        }
-        let mut runs = Vec::new();
-        let mut missing = count;
+        let (mut runs, mut missing, mut wanted) = (Vec::new(), count, count);
         while missing > 0 {
-            let (first, end) =
-                self.free.next_from(self.cursor).or_else(|| self.free.next_from(0))?;
-            let part = missing.min(end - first);
+            wanted = wanted.min(missing);
+            let Some(first) = self.find_anywhere(wanted) else {
+                assert!(wanted > 1, "a free block is found");
+                wanted /= 2;
+                continue;
+            };
+            let part = missing.min(self.free.next_from(first)?.1 - first);
             self.take(first, part);
             runs.push((first, part));
             missing -= part;
         }
         Some(runs)
+    }
+
+    /// The first block of `count` contiguous ones, if there is such a run.
+    pub fn run(&mut self, count: u64) -> Option<u64> {
+        self.find_anywhere(count).inspect(|&first| self.take(first, count))
+    }
+
+    fn find_anywhere(&mut self, count: u64) -> Option<u64> {
+        if self.long_runs.rules_out(count) {
+            return None;
+        }
+        self.find(count).or_else(|| self.long_runs.find(&self.free, self.cursor, count))
     }
 
     fn find(&self, count: u64) -> Option<u64> {
@@ -151,6 +168,7 @@ impl Allocator {
             }
             assert!(!self.free.intersects(first, first + count), "block {first} is freed twice");
             self.free.insert(first, first + count);
+            self.long_runs.note_freed(&self.free, first, count);
             self.quarantined -= count;
             freed.push((first, count));
         }
@@ -181,6 +199,7 @@ impl Allocator {
     pub fn give_back(&mut self, first: u64, count: u64) {
         if !mutant!(DiscardedInUse) {
             self.free.insert(first, first + count);
+            self.long_runs.note_freed(&self.free, first, count);
             self.lent -= count;
         }
     }
@@ -210,6 +229,37 @@ mod tests {
         let runs = a.many(500).unwrap();
         assert_eq!(runs.iter().map(|r| r.1).sum::<u64>(), 500);
         assert_eq!(a.free_blocks(), 0);
+    }
+
+    #[test]
+    fn the_longest_runs_are_found_among_any_number_of_holes() {
+        let mut free = RangeSet::new();
+        (0..20_000).for_each(|n| free.insert(100 + 10 * n, 102 + 10 * n));
+        free.insert(150_003, 150_300);
+        let mut a = Allocator::new(free, 200_000);
+        assert_eq!(a.many(256), Some(vec![(150_000 + 3, 256)]));
+        assert_eq!(a.run(256), None);
+
+        a.quarantine(1, &[(50_002, 8), (50_012, 8), (50_022, 8)]);
+        a.release(1, &RangeSet::new());
+        assert_eq!(a.many(75), Some(vec![(150_259, 43), (50_000, 32)]));
+    }
+
+    #[test]
+    fn a_run_is_found_whenever_there_is_one() {
+        let mut rng = Rng::new(2);
+        let (mut a, mut held) = (allocator(100_000), Vec::new());
+        for seq in 1..20_000 {
+            let count = 1 + rng.below(if seq % 50 == 0 { 20_000 } else { 60 });
+            let exists = a.free.iter().any(|(first, end)| end - first >= count);
+            let first = a.run(count);
+            assert_eq!(first.is_some(), exists, "{count} blocks in step {seq}");
+            held.extend(first.map(|first| (first, count)));
+            if !held.is_empty() && rng.chance(3, 5) {
+                a.quarantine(seq, &[held.swap_remove(rng.below(held.len() as u64) as usize)]);
+                a.release(seq, &RangeSet::new());
+            }
+        }
     }
 
     #[test]

@@ -1,0 +1,69 @@
+//! Finds long free runs on a fragmented device, without an index of all runs.
+//!
+//! Each segment has an upper bound on the runs that begin in it. Freeing raises the bound, and a search
+//! that fails there lowers it to the truth. Allocations therefore pay nothing, and 20 TB take 0.6 MB.
+
+use nacre_types::RangeSet;
+
+/// A segment is 64 MiB.
+const SEGMENT_BLOCKS: u64 = 1 << 14;
+/// A bound of this value stands for any length from there on.
+const BOUND_MAX: u64 = u16::MAX as u64;
+
+#[derive(Debug, Default)]
+pub(super) struct LongRuns {
+    /// By segment. A run that reaches into a segment counts from the segment's first block.
+    bounds: Vec<u16>,
+    /// No free run is longer.
+    longest: u64,
+}
+
+impl LongRuns {
+    pub fn of(free: &RangeSet) -> LongRuns {
+        let mut runs = LongRuns::default();
+        free.iter().for_each(|(first, end)| runs.note_freed(free, first, end - first));
+        runs
+    }
+
+    /// Notes blocks that `free` has just got.
+    pub fn note_freed(&mut self, free: &RangeSet, first: u64, count: u64) {
+        let Some((start, end)) = free.around(first) else { return };
+        self.longest = self.longest.max(end - start);
+        // The bounds before this are at their maximum already.
+        let start = start.max(first.saturating_sub(BOUND_MAX));
+
+        let last = (first + count - 1) / SEGMENT_BLOCKS;
+        self.bounds.resize(self.bounds.len().max(last as usize + 1), 0);
+        for segment in start / SEGMENT_BLOCKS..=last {
+            let length = end - start.max(segment * SEGMENT_BLOCKS);
+            let bound = &mut self.bounds[segment as usize];
+            *bound = (*bound).max(length.min(BOUND_MAX) as u16);
+        }
+    }
+
+    /// Whether it is known that no run has `count` blocks.
+    pub fn rules_out(&self, count: u64) -> bool {
+        count > self.longest
+    }
+
+    /// The first block of a free run of `count` blocks, from the segment of `cursor` on.
+    pub fn find(&mut self, free: &RangeSet, cursor: u64, count: u64) -> Option<u64> {
+        let near = ((cursor / SEGMENT_BLOCKS) as usize).min(self.bounds.len());
+        for segment in (near..self.bounds.len()).chain(0..near) {
+            if u64::from(self.bounds[segment]) < count.min(BOUND_MAX) {
+                continue;
+            }
+            let (mut at, mut longest) = (segment as u64 * SEGMENT_BLOCKS, 0);
+            let segment_end = at + SEGMENT_BLOCKS;
+            while let Some((first, end)) = free.next_from(at).filter(|run| run.0 < segment_end) {
+                if end - first >= count {
+                    return Some(first);
+                }
+                (at, longest) = (end, longest.max(end - first));
+            }
+            self.bounds[segment] = longest.min(BOUND_MAX) as u16;
+        }
+        self.longest = self.longest.min(count - 1);
+        None
+    }
+}
