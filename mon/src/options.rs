@@ -153,6 +153,9 @@ pub const OPTIONS: &[ConfigOption] = options! {
         "Hour in UTC at which that work stops, unless it is urgent. It may be on the next day.";
     osd_background_paused_until ["osd"] number(0, 9_999_999_999), "0",
         "Unix time in seconds until which that work is paused. `nacre background pause` sets it.";
+    osd_auto_defragment ["osd"] Kind::Choice(&["hdd", "all", "none"]), "hdd",
+        "Which OSDs rewrite the fragmented objects that a deep scrub finds: those of the device class \
+         hdd, all, or none.";
     osd_op_complaint_time_ms ["osd"] number(100, 3_600_000), "5000",
         "Milliseconds after which an OSD reports a pending request as slow.";
 };

@@ -8,6 +8,7 @@ pub mod ca;
 pub mod config;
 pub mod crush;
 mod crush_msr;
+mod defragment;
 pub mod explain;
 pub mod fs;
 pub mod history;

@@ -21,6 +21,7 @@ mod qos;
 mod receive;
 mod rejoin;
 mod report;
+mod rewriter;
 mod seal;
 mod shards;
 mod splits;
@@ -28,6 +29,7 @@ mod status;
 
 pub use open::OpenError;
 
+use crate::pg::shared::Task;
 use crate::pg::{OsdShared, Pg, PgContext, Requests, State};
 use crate::stages::StageLog;
 use crate::token::{PgPurpose, Purpose, Tokens};
@@ -78,6 +80,7 @@ pub(crate) struct Core<S> {
     pub birth: Birth,
     pub history: history::History,
     pub seal: seal::Seal,
+    pub rewriter: rewriter::Rewriter,
     /// Shards of a removed pool are being deleted.
     pub is_sweeping: bool,
     /// The bytes of shards that have not committed.
@@ -291,7 +294,12 @@ impl<S: ObjectStore> Osd<S> {
             if self.core.shared.budget.deadline().is_some_and(|at| at <= now) {
                 idle = false;
                 for (id, task) in self.core.shared.budget_turns(now) {
-                    self.with_pg(now, out, id, |pg, ctx| pg.task_turn(ctx, task));
+                    match task {
+                        Task::Trim => self.with_pg(now, out, id, Pg::snap_trim_tick),
+                        Task::Removal => self.with_pg(now, out, id, Pg::continue_removal),
+                        Task::Scrub => self.with_pg(now, out, id, Pg::turn),
+                        Task::Rewrite => self.rewrite_turn(now, out),
+                    }
                 }
             }
             if !self.core.requests.kick.is_empty() {
@@ -338,6 +346,8 @@ impl<S: ObjectStore> Osd<S> {
                 } else if purpose == Purpose::Sweep {
                     self.core.is_sweeping = false;
                     self.sweep_shards();
+                } else if purpose == Purpose::Rewrite {
+                    self.end_rewrite_unit(now, out);
                 } else if purpose == Purpose::Birth {
                     self.core.birth.is_durable = true;
                 } else if purpose == Purpose::Probe {
@@ -348,6 +358,8 @@ impl<S: ObjectStore> Osd<S> {
                 let purpose = self.core.tokens.redeem(token);
                 if let Some(Purpose::Shard(call)) = &purpose {
                     self.on_shard_read(now, call, result, out);
+                } else if purpose == Some(Purpose::Rewrite) {
+                    self.on_rewrite_read(now, result, out);
                 } else if let Some(Purpose::Pg { pg, interval, what }) = purpose {
                     self.with_pg(now, out, pg, |pg, ctx| {
                         if pg.interval() == interval && !matches!(pg.state(), State::Reset) {

@@ -22,6 +22,8 @@ pub enum Purpose {
     Shard(Box<ShardCall>),
     /// The removal of some shards of a pool that is gone.
     Sweep,
+    /// The read of a fragmented window, or the commit of its new place.
+    Rewrite,
     /// Nobody waits for it.
     Nothing,
     Pg {

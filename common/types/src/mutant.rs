@@ -354,6 +354,10 @@ mutants! {
     ReplicaPassesFence "replica-passes-fence" "a replica serves before it has the writes that preceded a fence",
     #[cfg(feature = "mutants")]
     TrimSkipsMissing "trim-skips-missing" "clones that the primary recovers after a pass of trimming stay for good",
+    #[cfg(feature = "mutants")]
+    RewriteUndoesWrite "rewrite-undoes-write" "a window is rewritten as it was read, although a write has come since",
+    #[cfg(feature = "mutants")]
+    RewriteMissesUser "rewrite-misses-user" "a block moves although an object of another name maps it too",
 }
 
 /// Whether this is the bug that runs.

@@ -17,7 +17,7 @@ const PAUSE_SECONDS_MAX: u64 = 7 * 86_400;
 
 #[derive(Subcommand)]
 pub enum BackgroundCommand {
-    /// Show what each OSD has yet to trim, remove and scrub.
+    /// Show what each OSD has yet to trim, remove, scrub and defragment.
     Status,
     /// Stop snapshot trimming, PG removal, rebalancing and scheduled scrubs for a while.
     ///
@@ -123,7 +123,8 @@ async fn change(cluster: &Cluster, settings: &[(&str, u64)]) -> anyhow::Result<(
 async fn status(cluster: &Cluster) -> anyhow::Result<(serde_json::Value, String)> {
     let (answers, asked) = nacre_explain::ask_osds(cluster, &FullStatus {}).await?;
     let (mut osds, mut silent) = (Vec::new(), asked.others);
-    let mut table = Table::new(&["OSD", "STATE", "TRIMMING", "REMOVING", "SCRUBBING"]);
+    let mut table =
+        Table::new(&["OSD", "STATE", "TRIMMING", "REMOVING", "SCRUBBING", "DEFRAGMENTING"]);
     for (osd, answer) in answers {
         let Some(work) = answer.background else {
             silent.push((osd, "its release does not report this".into()));
@@ -142,7 +143,7 @@ async fn status(cluster: &Cluster) -> anyhow::Result<(serde_json::Value, String)
     Ok((json!({"osds": osds, "unanswered": silent}), text))
 }
 
-fn row(osd: OsdId, work: &Background) -> [String; 5] {
+fn row(osd: OsdId, work: &Background) -> [String; 6] {
     let unless_idle = |pgs: u64, text: String| if pgs == 0 { "-".into() } else { text };
     let Background { trimming_pgs, trimming_snaps, clones_trimmed, .. } = work;
     let trimming = format!(
@@ -164,6 +165,7 @@ fn row(osd: OsdId, work: &Background) -> [String; 5] {
         unless_idle(work.trimming_pgs, trimming),
         unless_idle(work.removing_pgs, removing),
         scrub.unwrap_or_else(|| "-".into()),
+        unless_idle(work.defragmenting.pgs, format!("{} PGs left", work.defragmenting.pgs)),
     ]
 }
 

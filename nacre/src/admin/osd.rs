@@ -98,6 +98,16 @@ pub enum OsdCommand {
         /// OSD name or number, such as osd.3 or 3.
         osd: OsdId,
     },
+    /// Rewrite an OSD's fragmented objects, so that they take fewer disk requests to read.
+    ///
+    /// This also runs during a pause, and includes objects that were just written.
+    Defragment {
+        /// OSD name or number, such as osd.3 or 3.
+        osd: OsdId,
+        /// Wait until it has finished.
+        #[arg(long)]
+        wait: bool,
+    },
     /// Set how likely an OSD is to be the primary of its PGs, and so to serve their reads.
     PrimaryAffinity {
         /// OSD name or number, such as osd.3 or 3.
@@ -235,6 +245,7 @@ impl OsdCommand {
             OsdCommand::Reweight { osd, weight } => {
                 context.run(&osd::Reweight { id: osd.into(), weight })?
             }
+            OsdCommand::Defragment { osd, wait } => super::defragment::run(context, osd, wait)?,
             OsdCommand::ClearErrors { osd } => {
                 context.run_on_osd(osd, &ClearErrors {}, |answer, _| {
                     format!("cleared {} checksum errors of {osd}", answer.cleared)

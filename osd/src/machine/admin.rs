@@ -4,7 +4,7 @@ use super::Osd;
 use crate::OsdEffect;
 use crate::pg::{Pg, PgContext};
 use nacre_admin::Word;
-use nacre_admin::osd_daemon::background::{FullStatus, StatusWith};
+use nacre_admin::osd_daemon::background::{Defragment, FullStatus, StatusWith};
 use nacre_admin::osd_daemon::explain::Explain;
 use nacre_admin::osd_daemon::pg::ScrubKind;
 use nacre_admin::osd_daemon::status::Cleared;
@@ -26,8 +26,17 @@ impl<S: ObjectStore> Osd<S> {
         out: &mut Outbox<OsdEffect>,
     ) {
         let Message::PgAdmin(admin) = packet.message else { return };
-        let request = self.admit_admin(&from.entity, &admin);
-        let answer = request.and_then(|request| self.answer_admin(now, packet.pg, request, out));
+        let answer = if admin.command == Defragment::WORDS {
+            let request = self.check_admin(&from.entity, Defragment::WORDS, Access::ALL);
+            request
+                .and_then(|()| {
+                    Defragment::parse(&admin.json).map_err(|error| invalid(error.to_string()))
+                })
+                .map(|asked| asked.reply(&self.order_rewrite(now, out)))
+        } else {
+            let request = self.admit_admin(&from.entity, &admin);
+            request.and_then(|request| self.answer_admin(now, packet.pg, request, out))
+        };
         let reply = match answer {
             Ok(json) => PgAdminReply { code: ErrorCode::Ok as i32, message: String::new(), json },
             Err((code, message)) => {
@@ -42,19 +51,19 @@ impl<S: ObjectStore> Osd<S> {
     fn admit_admin(&self, entity: &EntityName, admin: &PgAdmin) -> Result<OsdRequest, Refusal> {
         let command = Definition::find(&admin.command)
             .map_err(|error| (ErrorCode::NotSupported, error.to_string()))?;
-        self.check_admin(entity, command)?;
+        self.check_admin(entity, command.words, command.access)?;
         command.parse(&admin.json).map_err(|error| invalid(error.to_string()))
     }
 
-    fn check_admin(&self, entity: &EntityName, command: &Definition) -> Result<(), Refusal> {
-        if self.core.auth.is_none() && command.words == Explain::WORDS {
+    fn check_admin(&self, entity: &EntityName, words: &str, access: Access) -> Result<(), Refusal> {
+        if self.core.auth.is_none() && words == Explain::WORDS {
             // Nobody's rights are known here yet: that alone is what there is to tell, and it tells
             // no secret.
             return Ok(());
         }
-        let trusted = self.is_monitor(entity) && command.access == Access::READ;
+        let trusted = self.is_monitor(entity) && access == Access::READ;
         let caps = self.core.auth.as_ref().and_then(|auth| auth.caps(entity, "osd"));
-        if trusted || caps.is_some_and(|caps| caps.allow_anywhere(command.access)) {
+        if trusted || caps.is_some_and(|caps| caps.allow_anywhere(access)) {
             return Ok(());
         }
         Err((

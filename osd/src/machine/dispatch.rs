@@ -153,16 +153,6 @@ impl Pg {
         self.settle(ctx);
     }
 
-    /// The budget has a unit for work that has asked it for one.
-    pub(crate) fn task_turn(&mut self, ctx: &mut PgContext<'_>, task: Task) {
-        match task {
-            Task::Trim => self.snap_trim_tick(ctx),
-            Task::Removal => self.continue_removal(ctx),
-            Task::Scrub => self.recovery_advance(ctx),
-        }
-        self.settle(ctx);
-    }
-
     pub(crate) fn next_deadline(
         &self,
         resend: std::time::Duration,

@@ -145,6 +145,10 @@ impl<S: ObjectStore> Osd<S> {
         core.config_epoch = config.epoch;
         core.configure_qos(&config);
         let (me, mut tunables) = (EntityName::Osd(core.config.id), core.started_with.clone());
+        core.shared.auto_defragment = match config.get(&me, "osd_auto_defragment") {
+            None | Some("hdd") => core.config.device_class == "hdd",
+            Some(value) => value == "all",
+        };
         core.shared.budget.hours = crate::pg::shared::Hours::of(&config, &me);
         for name in Tunables::names() {
             if let Some(value) = config.get(&me, name)

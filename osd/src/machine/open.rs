@@ -110,6 +110,7 @@ impl<S: ObjectStore> Osd<S> {
             stages: Default::default(),
             phase: Phase::Starting,
             birth,
+            rewriter: Default::default(),
             just_up: false,
             heartbeat: Default::default(),
             wall_offset: 0,

@@ -129,6 +129,7 @@ impl<S: ObjectStore> Osd<S> {
             self.heartbeat_round(now, out);
         }
         self.recount_tick(now, out);
+        self.rewrite_tick(now, out);
         self.seal_if_idle(now);
         let due: Vec<PgId> = self
             .core

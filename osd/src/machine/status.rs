@@ -79,8 +79,9 @@ impl<S: ObjectStore> Osd<S> {
     }
 
     pub(super) fn background(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) -> Background {
+        let mut report =
+            Background { defragmenting: self.defragmenting(), ..Background::default() };
         let ctx = self.core.ctx(now, out);
-        let mut report = Background::default();
         report.restriction =
             ctx.shared.budget.hours.restriction(ctx.wall_ms).map(|why| why.to_string());
         report.clones_trimmed = ctx.shared.clones_trimmed;

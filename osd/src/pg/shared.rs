@@ -54,6 +54,9 @@ pub struct OsdShared {
     pub(crate) budget: budget::Budget,
     /// The times that a PG has taken removed snapshots off a clone since the start.
     pub(crate) clones_trimmed: u64,
+    /// The PGs that the rewriter is to walk, and whether deep scrubs add to them.
+    pub(crate) fragmented: BTreeSet<PgId>,
+    pub(crate) auto_defragment: bool,
     scrubbing: Option<PgId>,
     /// First come; the slot goes to the first of them when it is free.
     scrub_waiting: VecDeque<PgId>,
@@ -111,6 +114,8 @@ impl OsdShared {
             throttle: Throttle::new(tunables.recovery_objects_max),
             budget: Default::default(),
             clones_trimmed: 0,
+            fragmented: BTreeSet::new(),
+            auto_defragment: false,
             scrubbing: None,
             scrub_waiting: VecDeque::new(),
             fullness: Fullness::default(),

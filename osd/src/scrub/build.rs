@@ -8,7 +8,7 @@ use crate::pg::{Pg, PgContext};
 use crate::token::PgPurpose;
 use bytes::Bytes;
 use nacre_store::{OSD_META, ObjectStore, StoreError};
-use nacre_types::{BLOCK_U64, ObjectId, OsdId, RangeSet, checksum, fnv1a64};
+use nacre_types::{BLOCK_U64, ObjectId, OsdId, PgId, RangeSet, checksum, fnv1a64};
 use nacre_wire::messages::{LogLevel, ScrubMap, ScrubObject, ScrubRequest};
 use nacre_wire::{Data, ObjectName, Transaction};
 use std::collections::VecDeque;
@@ -30,6 +30,16 @@ fn mend_index(ctx: &mut PgContext<'_>, object: &ObjectId) {
     if series::mend(ctx.store, &mut t, object).unwrap_or(false) {
         ctx.submit_unwatched(t);
         ctx.log(LogLevel::Error, format!("{} for {object}", series::CORRECTED));
+    }
+}
+
+/// Has the OSD defragment the PG, if this object is fragmented.
+fn nominate(ctx: &mut PgContext<'_>, pg: PgId, object: &ObjectId) {
+    if ctx.shared.auto_defragment
+        && object.snap.is_head()
+        && matches!(ctx.store.find_scattered(object, 0), Ok(Some(_)))
+    {
+        ctx.shared.fragmented.insert(pg);
     }
 }
 
@@ -92,6 +102,9 @@ impl Pg {
             let Some(object) = builder.left.as_mut().and_then(VecDeque::pop_front) else { break };
             let deep = builder.request.deep;
             mend_index(ctx, &object);
+            if deep {
+                nominate(ctx, self.id, &object);
+            }
             let described = describe(ctx.store, &object, deep);
             let builder = self.scrub.builder.as_mut().expect("looked at above");
             match described {

@@ -375,7 +375,11 @@ impl<K: Kv> Store<K> {
     }
 
     /// The count of a block's extra references, to be changed.
-    fn extra<'c>(&self, change: &'c mut Change, block: u64) -> Result<&'c mut u32, StoreError> {
+    pub(crate) fn extra<'c>(
+        &self,
+        change: &'c mut Change,
+        block: u64,
+    ) -> Result<&'c mut u32, StoreError> {
         let chunk = block / CHUNK_BLOCKS;
         let references = match change.references.entry(chunk) {
             Entry::Occupied(references) => references.into_mut(),

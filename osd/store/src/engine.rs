@@ -16,7 +16,8 @@ use bytes::Bytes;
 use nacre_types::buggify;
 use nacre_types::checksum::BLOCK_U64;
 use nacre_types::{Level, ObjectId, PgId, RangeSet};
-use nacre_wire::Transaction;
+use nacre_wire::{Data, Transaction};
+use std::ops::Range;
 
 impl<K: Kv> Store<K> {
     pub(crate) fn with_onode<T>(
@@ -41,6 +42,7 @@ impl<K: Kv> ObjectStore for Store<K> {
         if full || (self.overlay.top().transactions > 0 && buggify("store: short record")) {
             self.overlay.push_layer();
         }
+        self.cancel_rewrite_by(&transaction);
         let result = self.apply(&transaction);
         self.check(result);
         let layer = self.overlay.top();
@@ -158,6 +160,27 @@ impl<K: Kv> ObjectStore for Store<K> {
 
     fn shared_ranges(&self, a: &ObjectId, b: &ObjectId) -> Result<RangeSet, StoreError> {
         self.find_shared(a, b)
+    }
+
+    fn find_scattered(
+        &self,
+        head: &ObjectId,
+        offset: u64,
+    ) -> Result<Option<Range<u64>>, StoreError> {
+        self.scattered_window(head, offset)
+    }
+
+    fn begin_rewrite(
+        &mut self,
+        token: u64,
+        head: &ObjectId,
+        window: Range<u64>,
+    ) -> Result<bool, StoreError> {
+        self.read_for_rewrite(token, head, window)
+    }
+
+    fn finish_rewrite(&mut self, token: u64, data: &Data) -> Result<u64, StoreError> {
+        self.write_rewrite(token, data)
     }
 
     fn list(

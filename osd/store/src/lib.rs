@@ -29,6 +29,7 @@ mod mount;
 mod object_store;
 mod omap_usage;
 mod read;
+mod rewrite;
 mod sharing;
 mod store;
 mod superblock;

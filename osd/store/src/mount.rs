@@ -86,6 +86,7 @@ impl<K: Kv> Store<K> {
             discards,
             reads: Reads::default(),
             merges,
+            rewrite: None,
             io: Io::default(),
             events: VecDeque::new(),
             stats: StoreStats::default(),

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use nacre_types::{Level, ObjectId, PgId, RangeSet};
 use nacre_wire::transaction::Op;
 use nacre_wire::{Data, Transaction};
+use std::ops::Range;
 
 /// What the store reports to its user, in order per transaction: commits come in the order of
 /// submission.
@@ -123,6 +124,32 @@ pub trait ObjectStore {
     /// Ranges that are stored once for both objects, and so read the same in both.
     fn shared_ranges(&self, _a: &ObjectId, _b: &ObjectId) -> Result<RangeSet, StoreError> {
         Ok(RangeSet::new())
+    }
+    /// The first window of an object from `offset` on whose blocks are scattered over the disk.
+    #[doc(hidden)]
+    fn find_scattered(
+        &self,
+        _head: &ObjectId,
+        _offset: u64,
+    ) -> Result<Option<Range<u64>>, StoreError> {
+        Ok(None)
+    }
+    /// Starts to read such a window for `finish_rewrite`, in place of any other. If this returns
+    /// true, `ReadDone { token }` follows.
+    #[doc(hidden)]
+    fn begin_rewrite(
+        &mut self,
+        _token: u64,
+        _head: &ObjectId,
+        _window: Range<u64>,
+    ) -> Result<bool, StoreError> {
+        Ok(false)
+    }
+    /// Stores what that read has returned in one run, unless the object has changed. Returns the
+    /// number of blocks that move. If any do, `Committed { token }` follows.
+    #[doc(hidden)]
+    fn finish_rewrite(&mut self, _token: u64, _data: &Data) -> Result<u64, StoreError> {
+        Ok(0)
     }
     /// Objects whose `ObjectId::key` lies in `(after, end)`, or `[first, end)` where `after` is not
     /// itself an object; in key order, at most `entries_max`. To start at a PG's first key

@@ -28,7 +28,7 @@ impl<K: Kv> Store<K> {
         Ok(shared)
     }
 
-    fn shard_copy(
+    pub(crate) fn shard_copy(
         &self,
         id: &ObjectId,
         number: u64,

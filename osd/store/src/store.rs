@@ -30,6 +30,7 @@ use crate::journal::ring::Ring;
 use crate::merge::Merges;
 use crate::omap_usage::OmapUsage;
 use crate::read::Reads;
+use crate::rewrite::Rewrite;
 use crate::{DiskSync, Kv, StoreError, StoreEvent, StoreStats, Superblock};
 use bytes::Bytes;
 use nacre_types::checksum::BLOCK_U64;
@@ -178,6 +179,7 @@ pub struct Store<K> {
     pub(crate) discards: Option<Discards>,
     pub(crate) reads: Reads,
     pub(crate) merges: Merges,
+    pub(crate) rewrite: Option<Rewrite>,
     pub(crate) io: Io,
     pub(crate) events: VecDeque<StoreEvent>,
     pub(crate) stats: StoreStats,

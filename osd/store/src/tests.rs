@@ -9,4 +9,5 @@ mod growth;
 mod host;
 mod omap_usage;
 mod ordering;
+mod rewrites;
 mod sharing;

@@ -136,15 +136,18 @@ impl<K: Kv> Store<K> {
                 self.replaced(change, object, Some((old, flag)))?;
             }
             let part = bytes.slice(i * BLOCK..(i + count) * BLOCK);
-            let layer = self.overlay.top();
-            layer
-                .direct
-                .insert(start, Direct { bytes: part.clone(), crcs: crcs[i..i + count].to_vec() });
-            layer.direct_outstanding += 1;
-            self.io.write(Purpose::Direct { seq: layer.seq }, start * BLOCK_U64, vec![part]);
+            self.write_run(start, part, crcs[i..i + count].to_vec());
             i += count;
         }
         Ok(())
+    }
+
+    /// Writes fresh blocks beside the record that gathers.
+    pub(crate) fn write_run(&mut self, first: u64, bytes: Bytes, crcs: Vec<u32>) {
+        let layer = self.overlay.top();
+        layer.direct.insert(first, Direct { bytes: bytes.clone(), crcs });
+        layer.direct_outstanding += 1;
+        self.io.write(Purpose::Direct { seq: layer.seq }, first * BLOCK_U64, vec![bytes]);
     }
 
     /// Accounts for a logical block that has got another disk block; `None` if it kept its own.

@@ -1,4 +1,4 @@
-//! Trimming and deep scrubs of an image with many snapshots, by the manual's commands.
+//! Trimming, deep scrubs and rewrites of an image with many snapshots, by the manual's commands.
 
 use super::TIMEOUT;
 use anyhow::{Result, ensure};
@@ -25,7 +25,7 @@ fn read_bytes(cluster: &Cluster) -> Result<u64> {
 }
 
 #[test]
-fn a_deep_scrub_reads_shared_blocks_once_and_a_pause_holds_trimming() -> Result<()> {
+fn an_image_with_snapshots_is_scrubbed_defragmented_and_trimmed() -> Result<()> {
     let _alone = alone();
     let mut cluster = Cluster::up(&["--size", "1G"])?;
     std::fs::write(cluster.path("raw"), noise(1, IMAGE_BYTES as usize))?;
@@ -34,7 +34,7 @@ fn a_deep_scrub_reads_shared_blocks_once_and_a_pause_holds_trimming() -> Result<
     cluster.serve_nbd()?;
     for day in 0..SNAPSHOTS {
         cluster.line(&format!("image snap create rbd/vm@day{day}"))?;
-        let write = format!("write -P {day} {} 4k", day * 600 * 1024);
+        let write = format!("write -P {day} {} 4k", day * 80 * 1024);
         run(Command::new("qemu-io").args(["-f", "raw", "-c", &write, &cluster.uri("rbd/vm")]))?;
     }
 
@@ -50,6 +50,22 @@ fn a_deep_scrub_reads_shared_blocks_once_and_a_pause_holds_trimming() -> Result<
     let read = read_bytes(&cluster)? - before;
     ensure!(read > IMAGE_BYTES / 2 && read < IMAGE_BYTES * 11 / 10, "it has read {read} bytes");
     ensure!(cluster.pgs()?.iter().all(|pg| pg.stat_sum.num_scrub_errors == 0));
+
+    let content = |image: &str| {
+        let path = cluster.path(image);
+        cluster.nacre(&["image", "export", &format!("rbd/{image}"), &path.to_string_lossy()])?;
+        let bytes = std::fs::read(&path)?;
+        std::fs::remove_file(path)?;
+        anyhow::Ok(bytes)
+    };
+    let (before, osds) = ([content("vm")?, content("vm@day5")?], ["0", "1", "2"]);
+    for expected in [1 << 20, 0] {
+        for osd in osds {
+            let done = cluster.json(&["osd", "defragment", osd, "--wait"])?;
+            ensure!(done["rewritten_bytes"] == expected, "osd.{osd}: {done}");
+        }
+    }
+    ensure!(before == [content("vm")?, content("vm@day5")?], "the rewrite has changed the image");
 
     for day in 0..SNAPSHOTS {
         cluster.line(&format!("image snap rm rbd/vm@day{day}"))?;

@@ -410,6 +410,9 @@ fn options(bug: Mutant, seed: u64) -> Options {
         CloneNotMade | TrimTakesClone | CloneUncounted => {
             Options { faults: faults("crash"), images: true, ..busy }
         }
+        RewriteUndoesWrite | RewriteMissesUser => {
+            Options { faults: faults("buggify"), ..options(RollbackIgnored, seed) }
+        }
         TrimSkipsMissing => Options {
             faults: faults("crash,reweight"),
             fault_interval: Duration::from_secs(1),

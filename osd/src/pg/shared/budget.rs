@@ -1,4 +1,4 @@
-//! Shares an OSD's time among trimming, PG removal and scrubs, so that they leave room for
+//! Shares an OSD's time among trimming, PG removal, scrubs and rewrites, so that they leave room for
 //! heartbeats, clients and recovery.
 //!
 //! The work comes in small units, in two lanes. A lane runs one unit at a time, and takes PGs in
@@ -40,11 +40,16 @@ pub(crate) enum Task {
     Trim,
     Removal,
     Scrub,
+    Rewrite,
 }
 
 impl Task {
+    fn frees_space(self) -> bool {
+        matches!(self, Task::Trim | Task::Removal)
+    }
+
     fn lane(self) -> usize {
-        usize::from(self == Task::Scrub)
+        usize::from(!self.frees_space())
     }
 }
 
@@ -176,7 +181,7 @@ impl Budget {
 
         let is_next = lane.called.take_if(|called| *called == claim).is_some();
         if lane.is_free(now) && (is_next || lane.waiting.is_empty()) {
-            let frees_needed_space = urgent && claim.1 != Task::Scrub;
+            let frees_needed_space = urgent && claim.1.frees_space();
             lane.stage = Stage::Running(Unit { claim, began: now, frees_needed_space });
             return Admission::Now(lane.unit_size);
         }

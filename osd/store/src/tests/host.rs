@@ -13,6 +13,7 @@ use nacre_wire::{Data, Transaction};
 use std::collections::BTreeMap;
 
 pub const PG: PgId = PgId::new(PoolId(1), 0);
+const REWRITE: u64 = u64::MAX;
 const SERIAL: &[u8] = b"serial";
 
 pub struct Host {
@@ -105,6 +106,7 @@ impl Host {
         }
         while let Some(event) = store.poll_event() {
             match event {
+                StoreEvent::Committed { token: REWRITE } => {}
                 StoreEvent::Committed { token } => {
                     self.committed += 1;
                     assert_eq!(
@@ -149,6 +151,23 @@ impl Host {
         self.next_read += 1;
         let token = self.next_read;
         self.store().read(token, id, offset, length);
+        self.await_read(token)
+    }
+
+    /// `None` if the store sees no gain in rewriting the window.
+    pub fn read_for_rewrite(
+        &mut self,
+        head: &ObjectId,
+        window: std::ops::Range<u64>,
+    ) -> Option<Result<Data, StoreError>> {
+        self.store().begin_rewrite(REWRITE, head, window).unwrap().then(|| self.await_read(REWRITE))
+    }
+
+    pub fn finish_rewrite(&mut self, data: &Data) -> u64 {
+        self.store().finish_rewrite(REWRITE, data).unwrap()
+    }
+
+    fn await_read(&mut self, token: u64) -> Result<Data, StoreError> {
         self.pump();
         while !self.reads.contains_key(&token) {
             assert!(self.step(), "a read never ended");

@@ -1,8 +1,8 @@
-//! The progress of an OSD's background work, which is a field in its answer to `status`.
+//! An OSD's background work. Its progress is a field in the answer to `status`.
 
 use super::OsdCommand;
 use super::status::{Daemon, Status};
-use crate::Word;
+use crate::{Misread, Word};
 use nacre_types::PgId;
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +40,35 @@ pub struct Background {
     /// A removal that began before the OSD started adds nothing to this.
     pub removing_objects: u64,
     pub scrubs: Vec<ScrubProgress>,
+    pub defragmenting: Defragmenting,
+}
+
+/// `defragment`: rewrites the fragmented objects of all PGs, also in a pause.
+/// It is not in the table of commands, whose released enum cannot grow.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Defragment {}
+
+impl OsdCommand for Defragment {
+    type Answer = Defragmenting;
+    const WORDS: &'static str = "defragment";
+}
+
+impl Defragment {
+    /// Refuses any argument. Empty text means none.
+    pub fn parse(json: &str) -> Result<Defragment, Misread> {
+        let parsed = serde_json::from_str(if json.is_empty() { "{}" } else { json });
+        parsed.map_err(|_| Misread(format!("'{}' takes no arguments", Defragment::WORDS)))
+    }
+}
+
+/// How far the OSD is with that.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Defragmenting {
+    /// The PGs that it has yet to walk.
+    pub pgs: u64,
+    /// Since the OSD started.
+    pub rewritten_bytes: u64,
 }
 
 /// A scrub that has begun.

@@ -1,0 +1,41 @@
+//! `nacre osd defragment`.
+
+use super::Context;
+use anyhow::{Context as _, ensure};
+use nacre_admin::osd_daemon::background::{Defragment, FullStatus};
+use nacre_admin::text::human_bytes;
+use nacre_client::Cluster;
+use nacre_console::output;
+use nacre_types::OsdId;
+use std::time::Duration;
+
+const POLL: Duration = Duration::from_millis(500);
+
+pub fn run(context: &Context, osd: OsdId, waits: bool) -> anyhow::Result<()> {
+    let progress = context.with_cluster(async |cluster: Cluster| {
+        let before = cluster.ask_osd(osd, &FullStatus {}).await?;
+        let work = before
+            .background
+            .with_context(|| format!("the release that {osd} runs cannot do this: upgrade it"))?;
+
+        let mut progress = cluster.ask_osd(osd, &Defragment {}).await?;
+        while waits && progress.pgs > 0 {
+            cluster.sleep(POLL).await;
+            let status = cluster.ask_osd(osd, &FullStatus {}).await?;
+            ensure!(
+                status.daemon.instance == before.daemon.instance,
+                "{osd} has restarted before it had finished: repeat the command"
+            );
+            progress = status.background.unwrap_or_default().defragmenting;
+        }
+        progress.rewritten_bytes =
+            progress.rewritten_bytes.saturating_sub(work.defragmenting.rewritten_bytes);
+        Ok(progress)
+    })?;
+
+    output::print(context.format, &serde_json::to_value(&progress)?, |_| match progress.pgs {
+        0 => format!("{osd} has rewritten {}", human_bytes(progress.rewritten_bytes)),
+        pgs => format!("{osd} defragments {pgs} PGs: see `nacre background status`"),
+    });
+    Ok(())
+}

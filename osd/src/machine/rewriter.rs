@@ -1,0 +1,163 @@
+//! Walks the copies of PGs, and has the store rewrite their fragmented objects.
+//!
+//! A deep scrub nominates a PG, and an administrator can nominate all. The work is local to this OSD
+//! and changes no version, so it goes on in every state of a PG. It shares the lane of the scrubs:
+//!
+//! ```text
+//!   next PG -> search some objects -> read a window -> write it -> committed
+//!                 ^      | none is scattered   | cancelled             |
+//!                 +------+---------------------+-----------------------+
+//! ```
+
+use super::Osd;
+use super::boot::Phase;
+use crate::OsdEffect;
+use crate::objects::ops::load_info;
+use crate::pg::State;
+use crate::pg::shared::{Admission, Task};
+use crate::token::Purpose;
+use nacre_admin::osd_daemon::background::Defragmenting;
+use nacre_store::{OSD_META, ObjectStore, StoreError};
+use nacre_types::{BLOCK_U64, Instant, ObjectId, Outbox, PgId, buggify};
+use nacre_wire::Data;
+use nacre_wire::messages::LogLevel;
+
+/// An object that was written more recently would soon be fragmented again.
+const COLD_MS: u64 = 3_600_000;
+/// The objects that one unit looks at. Each may cost a seek in the index.
+const OBJECTS_PER_UNIT: usize = 8;
+/// The claim belongs to no PG, so that the end of an interval does not drop it.
+const CLAIM: (PgId, Task) = (OSD_META, Task::Rewrite);
+
+/// How far the walk has come. It is not stored: the next deep scrub nominates a PG again.
+#[derive(Debug, Default)]
+pub(crate) struct Rewriter {
+    /// The PG that is being walked, and the last object that was looked at up to an offset.
+    walk: Option<(PgId, Option<(ObjectId, u64)>)>,
+    /// A read or a commit is under way.
+    is_busy: bool,
+    /// An administrator waits, so neither a pause nor recent writes count.
+    is_ordered: bool,
+    rewritten_bytes: u64,
+}
+
+impl<S: ObjectStore> Osd<S> {
+    /// `osd defragment`: walks all PGs from their start.
+    pub(super) fn order_rewrite(
+        &mut self,
+        now: Instant,
+        out: &mut Outbox<OsdEffect>,
+    ) -> Defragmenting {
+        self.core.shared.fragmented.extend(self.pgs.keys());
+        (self.core.rewriter.walk, self.core.rewriter.is_ordered) = (None, true);
+        self.rewrite_turn(now, out);
+        self.defragmenting()
+    }
+
+    pub(super) fn defragmenting(&self) -> Defragmenting {
+        let rewriter = &self.core.rewriter;
+        let is_walking = rewriter.walk.is_some() || rewriter.is_busy;
+        let pgs = self.core.shared.fragmented.len() as u64 + u64::from(is_walking);
+        Defragmenting { pgs, rewritten_bytes: rewriter.rewritten_bytes }
+    }
+
+    /// Looks for PGs that were nominated since the last tick.
+    pub(super) fn rewrite_tick(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        let is_idle = self.core.rewriter.walk.is_none();
+        if is_idle && self.core.timers.stats <= now && buggify("osd: all PGs are defragmented") {
+            self.order_rewrite(now, out);
+        } else if is_idle && !self.core.shared.fragmented.is_empty() {
+            self.rewrite_turn(now, out);
+        }
+    }
+
+    /// Runs one unit, if the budget admits it.
+    pub(super) fn rewrite_turn(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        let core = &mut self.core;
+        if core.rewriter.is_busy || matches!(core.phase, Phase::Stopping(_) | Phase::Stopped) {
+            return;
+        }
+        if core.rewriter.walk.is_none() {
+            core.rewriter.walk = core.shared.fragmented.pop_first().map(|pg| (pg, None));
+        }
+        if core.rewriter.walk.is_none() {
+            core.rewriter.is_ordered = false;
+            return;
+        }
+        let is_ordered = core.rewriter.is_ordered;
+        let mut ctx = core.ctx(now, out);
+        let (Admission::Now(_), wall_ms) = (ctx.admit(CLAIM.0, CLAIM.1, is_ordered), ctx.wall_ms)
+        else {
+            return;
+        };
+
+        match self.start_window(wall_ms) {
+            Ok(true) => self.core.rewriter.is_busy = true,
+            Ok(false) => self.end_rewrite_unit(now, out),
+            // Scrub reports the damage, and the rest of the PG waits for its next nomination.
+            Err(error) => {
+                self.core.log(out, LogLevel::Warning, format!("a PG is not defragmented: {error}"));
+                self.core.rewriter.walk = None;
+                self.end_rewrite_unit(now, out);
+            }
+        }
+    }
+
+    /// Searches on from the last place. True if the store has begun to read a window.
+    fn start_window(&mut self, wall_ms: u64) -> Result<bool, StoreError> {
+        let core = &mut self.core;
+        let Some((id, last)) = core.rewriter.walk.take() else { return Ok(false) };
+        let Some(pg) = self.pgs.get(&id).filter(|pg| *pg.state() != State::Removing) else {
+            return Ok(false);
+        };
+        let (first, end) = ObjectId::pg_key_range(id, pg.pg_num);
+        let from = last.as_ref().map_or(first, |(object, _)| object.key());
+        let objects = core.store.list(&from, true, &end, OBJECTS_PER_UNIT)?;
+
+        for head in objects.iter().filter(|object| object.snap.is_head()) {
+            let offset = last.as_ref().filter(|last| last.0 == *head).map_or(0, |last| last.1);
+            let Some(window) = core.store.find_scattered(head, offset)? else { continue };
+            let modified_ms = load_info(&core.store, head)?.map_or(0, |info| info.modified_ms);
+            if !core.rewriter.is_ordered && wall_ms < modified_ms.saturating_add(COLD_MS) {
+                continue;
+            }
+
+            core.rewriter.walk = Some((id, Some((head.clone(), window.end))));
+            let token = core.tokens.issue(Purpose::Rewrite);
+            let has_begun = core.store.begin_rewrite(token, head, window);
+            if has_begun != Ok(true) {
+                core.tokens.redeem(token);
+            }
+            return has_begun;
+        }
+
+        let next = objects.get(OBJECTS_PER_UNIT - 1).map(|object| (object.clone(), 1 << 40));
+        core.rewriter.walk = next.map(|next| (id, Some(next)));
+        Ok(false)
+    }
+
+    /// A window that cannot be read stays where it is, for a deep scrub to repair.
+    pub(super) fn on_rewrite_read(
+        &mut self,
+        now: Instant,
+        result: Result<Data, StoreError>,
+        out: &mut Outbox<OsdEffect>,
+    ) {
+        let core = &mut self.core;
+        let token = core.tokens.issue(Purpose::Rewrite);
+        match result.and_then(|data| core.store.finish_rewrite(token, &data)) {
+            Ok(blocks @ 1..) => core.rewriter.rewritten_bytes += blocks * BLOCK_U64,
+            _ => {
+                core.tokens.redeem(token);
+                self.end_rewrite_unit(now, out);
+            }
+        }
+    }
+
+    /// Ends the unit, and joins the lane's queue for the next.
+    pub(super) fn end_rewrite_unit(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        self.core.rewriter.is_busy = false;
+        self.core.shared.budget.finish(now, CLAIM);
+        self.rewrite_turn(now, out);
+    }
+}

@@ -1,0 +1,248 @@
+//! Moves the scattered blocks of an object into one run, a window at a time.
+//!
+//! ```text
+//!   find a window -> plan -> read it -> plan again -> write the copy, and switch all users of
+//!                              |                      its blocks in one journal record
+//!                              +-- a transaction on the object cancels the rewrite
+//! ```
+//!
+//! No reader sees a change. Checksums are carried over, the object's clones go on sharing what they
+//! shared, and the old blocks pass through the quarantine like any that a write frees.
+
+use crate::apply::{Change, shard_count};
+use crate::index::cache::Object;
+use crate::index::shard::SHARD_BLOCKS;
+use crate::store::Store;
+use crate::write::locate;
+use crate::{Kv, ObjectStore as _, StoreError};
+use bytes::BytesMut;
+use nacre_types::checksum::{BLOCK, BLOCK_U64, crc32};
+use nacre_types::{ObjectId, SnapId, buggify, mutant, reached};
+use nacre_wire::{Data, Transaction};
+use std::ops::Range;
+
+/// A window is 1 MiB, which a hard disk reads in about the time of one seek.
+const WINDOW_SHARDS: u32 = 4;
+const WINDOW_BLOCKS: u64 = WINDOW_SHARDS as u64 * SHARD_BLOCKS as u64;
+/// A window in more runs than this is scattered.
+const RUNS_MAX: usize = 4;
+/// With more clones, the blocks that they share stay: each clone costs a seek in the index.
+const CLONES_MAX: usize = 32;
+
+/// The window that is being read. Its blocks are logical ones.
+#[derive(Debug)]
+pub(crate) struct Rewrite {
+    head: ObjectId,
+    blocks: Range<u64>,
+}
+
+/// A logical block that can move, and the members of the family that map it.
+struct Move {
+    block: u64,
+    from: u64,
+    crc: u32,
+    users: Vec<usize>,
+}
+
+/// The head and its clones, taken out of the cache. The head is the first.
+type Family = Vec<(ObjectId, Box<Object>)>;
+
+/// The number of separate reads that these disk blocks take. Holes are left out.
+fn runs(disk_blocks: impl IntoIterator<Item = u64>) -> usize {
+    let mut next = 0;
+    let mapped = disk_blocks.into_iter().filter(|&block| block != 0);
+    mapped.filter(|&block| std::mem::replace(&mut next, block + 1) != block).count()
+}
+
+impl<K: Kv> Store<K> {
+    /// The bytes of the first scattered window that begins at `offset` or later.
+    pub(crate) fn scattered_window(
+        &self,
+        id: &ObjectId,
+        offset: u64,
+    ) -> Result<Option<Range<u64>>, StoreError> {
+        let (number, size) = self.with_onode(id, (0, 0), |onode| (onode.number, onode.size))?;
+        let runs_max =
+            if buggify("store: rewrite what is hardly scattered") { 1 } else { RUNS_MAX };
+        if size <= runs_max as u64 * BLOCK_U64 {
+            return Ok(None);
+        }
+
+        let window_bytes = WINDOW_BLOCKS * BLOCK_U64;
+        for window in offset.div_ceil(window_bytes)..size.div_ceil(window_bytes) {
+            let first = window as u32 * WINDOW_SHARDS;
+            let mut blocks = Vec::new();
+            for index in first..(first + WINDOW_SHARDS).min(shard_count(size)) {
+                blocks.extend(self.shard_copy(id, number, index)?.iter().flat_map(|it| it.blocks));
+            }
+            if runs(blocks) > runs_max {
+                return Ok(Some(window * window_bytes..size.min((window + 1) * window_bytes)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Starts to read a window, unless nothing would be gained.
+    pub(crate) fn read_for_rewrite(
+        &mut self,
+        token: u64,
+        head: &ObjectId,
+        bytes: Range<u64>,
+    ) -> Result<bool, StoreError> {
+        // Whole blocks, because the last one's checksum also covers the zeroes after the end.
+        let blocks = bytes.start / BLOCK_U64..bytes.end.div_ceil(BLOCK_U64);
+        let rewrite = Rewrite { head: head.clone(), blocks: blocks.clone() };
+        if self.failed || self.with_plan(&rewrite, |_, _, moves| moves.is_empty())? {
+            return Ok(false);
+        }
+        self.rewrite = Some(rewrite);
+        self.read(token, head, blocks.start * BLOCK_U64, (blocks.end - blocks.start) * BLOCK_U64);
+        Ok(true)
+    }
+
+    /// Cancels the rewrite if the transaction may change what was read for it.
+    #[inline]
+    pub(crate) fn cancel_rewrite_by(&mut self, transaction: &Transaction) {
+        if !mutant!(RewriteUndoesWrite) {
+            self.rewrite.take_if(|rewrite| transaction.objects().contains(&rewrite.head));
+        }
+    }
+
+    /// Writes what was read to one run. Returns the number of blocks that have moved.
+    pub(crate) fn write_rewrite(&mut self, token: u64, data: &Data) -> Result<u64, StoreError> {
+        let Some(rewrite) = self.rewrite.take().filter(|_| !self.failed) else {
+            reached("rewrite: cancelled by a write");
+            return Ok(0);
+        };
+        let bytes_of = |one: &Move| {
+            let at = (one.block - rewrite.blocks.start) as usize * BLOCK;
+            &data.bytes[at..at + BLOCK]
+        };
+
+        let moved = self.with_plan(&rewrite, |store, family, moves| {
+            // Replay would take a record whose data fails its checksums for a torn one.
+            let is_sound =
+                |one: &Move| crc32(bytes_of(one)) == one.crc || mutant!(RewriteUndoesWrite);
+            if moves.is_empty() || !moves.iter().all(is_sound) {
+                return Ok(0);
+            }
+            let Some(first) = store.allocator.run(moves.len() as u64) else { return Ok(0) };
+
+            if store.overlay.top().record_bytes() > store.record_bytes_max() {
+                store.overlay.push_layer();
+            }
+            let mut bytes = BytesMut::with_capacity(moves.len() * BLOCK);
+            moves.iter().for_each(|one| bytes.extend_from_slice(bytes_of(one)));
+            store.write_run(first, bytes.freeze(), moves.iter().map(|one| one.crc).collect());
+            store.switch_users(family, &moves, first)?;
+
+            let layer = store.overlay.top();
+            layer.transactions += 1;
+            layer.tokens.push(token);
+            store.stats.transactions += 1;
+            Ok(moves.len() as u64)
+        })?;
+
+        // Half a switch must not reach the journal.
+        let moved = moved.inspect_err(|error: &StoreError| self.fail(error.clone()))?;
+        self.maintain();
+        Ok(moved)
+    }
+
+    fn switch_users(
+        &mut self,
+        family: &mut Family,
+        moves: &[Move],
+        first: u64,
+    ) -> Result<(), StoreError> {
+        let mut change = Change::default();
+        for (one, to) in moves.iter().zip(first..) {
+            let (index, at) = locate(one.block);
+            for &user in &one.users {
+                let object = &mut family[user].1;
+                self.shard(object, index)?.blocks[at] = to;
+                object.dirty_shards.insert(index);
+            }
+            if one.users.len() > 1 {
+                reached("rewrite: a shared block moves");
+                let extra = std::mem::take(self.extra(&mut change, one.from)?);
+                *self.extra(&mut change, to)? = extra;
+            }
+            self.release(&mut change, one.from, false)?;
+        }
+        self.finish(change);
+        Ok(())
+    }
+
+    /// Runs `act` on what can move in a window, which is nothing if it is not worth the writing.
+    fn with_plan<T>(
+        &mut self,
+        rewrite: &Rewrite,
+        act: impl FnOnce(&mut Self, &mut Family, Vec<Move>) -> T,
+    ) -> Result<T, StoreError> {
+        let mut family = Family::new();
+        let plan = self
+            .load_family(&rewrite.head, &mut family)
+            .and_then(|()| self.plan_moves(rewrite, &mut family));
+        let result = plan.map(|moves| act(self, &mut family, moves));
+        family.into_iter().for_each(|(id, object)| self.close(&id, object));
+        self.cache.evict();
+        result
+    }
+
+    fn load_family(&mut self, head: &ObjectId, family: &mut Family) -> Result<(), StoreError> {
+        let mut ids = self.list(&head.at(SnapId(0)).key(), true, &head.key(), CLONES_MAX + 1)?;
+        if ids.len() > CLONES_MAX {
+            ids.clear();
+        }
+        for id in [head.clone()].into_iter().chain(ids) {
+            let object = self.load(&id)?;
+            family.push((id, object));
+        }
+        Ok(())
+    }
+
+    fn plan_moves(&self, rewrite: &Rewrite, family: &mut Family) -> Result<Vec<Move>, StoreError> {
+        let (mut moves, mut before, mut after) = (Vec::new(), Vec::new(), Vec::new());
+        // It only caches the reference counts, and is dropped.
+        let mut counts = Change::default();
+        for block in rewrite.blocks.clone() {
+            let (index, at) = locate(block);
+            let shard = self.shard(&mut family[0].1, index)?;
+            let (from, crc) = (shard.blocks[at], shard.crcs[at]);
+            if from == 0 {
+                continue;
+            }
+            let references = match shard.is_shared(at) {
+                true => 1 + *self.extra(&mut counts, from)? as usize,
+                false => 1,
+            };
+
+            let (mut users, mut is_patched) = (Vec::new(), false);
+            for (user, (_, object)) in family.iter_mut().enumerate() {
+                if users.len() < references && self.shard(object, index)?.blocks[at] == from {
+                    is_patched |= self.shard(object, index)?.patches_of(at).next().is_some();
+                    users.push(user);
+                }
+            }
+
+            // A block stays if an object outside the family maps it too, or if a merge is to read it.
+            before.push(from);
+            if (users.len() == references || mutant!(RewriteMissesUser)) && !is_patched {
+                after.push(u64::MAX / 2 + moves.len() as u64);
+                moves.push(Move { block, from, crc, users });
+            } else {
+                after.push(from);
+            }
+        }
+
+        let shards = family.iter().flat_map(|(_, object)| {
+            object.shards.range(locate(rewrite.blocks.start).0..).take(WINDOW_SHARDS as usize)
+        });
+        let record_bytes: usize = shards.map(|(_, shard)| shard.encode().len()).sum();
+        let is_worthwhile = 2 * runs(after) <= runs(before)
+            && record_bytes as u64 <= self.record_bytes_max()
+            && self.allocator.can_lend(moves.len() as u64);
+        Ok(if is_worthwhile { moves } else { Vec::new() })
+    }
+}

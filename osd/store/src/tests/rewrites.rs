@@ -1,0 +1,144 @@
+//! Scattered blocks move into one run, and no reader or crash can tell.
+
+use super::host::{Host, PG, capacity, object, random_data, tiny};
+use crate::ObjectStore as _;
+use nacre_types::{ObjectId, SnapId};
+use nacre_wire::{Data, Transaction};
+
+const BYTES: u64 = (1 << 20) + 50_000;
+
+fn change(host: &mut Host, edit: impl FnOnce(&mut Transaction, &mut nacre_types::Rng)) {
+    let mut t = Transaction::new(PG);
+    edit(&mut t, &mut host.rng);
+    host.submit(t);
+}
+
+/// An object of which each of three snapshots has kept every ninth block. All is on the disk.
+fn aged(seed: u64) -> (Host, ObjectId) {
+    let (mut host, head) = (Host::new(seed, capacity(), tiny()), object(0));
+    change(&mut host, |t, rng| t.write(&head, 0, random_data(rng, 0, BYTES)));
+    for snap in 1..=3 {
+        change(&mut host, |t, _| t.clone_data(&head, &head.at(SnapId(snap))));
+        for offset in (snap * 4096..BYTES - 4096).step_by(9 * 4096) {
+            change(&mut host, |t, rng| t.write(&head, offset, random_data(rng, offset, 4096)));
+        }
+    }
+    host.fsck();
+    (host, head)
+}
+
+fn is_scattered(host: &mut Host, head: &ObjectId) -> bool {
+    host.store().find_scattered(head, 0).unwrap().is_some()
+}
+
+fn rewrite_all(host: &mut Host, head: &ObjectId) -> u64 {
+    let (mut offset, mut moved) = (0, 0);
+    while let Some(window) = host.store().find_scattered(head, offset).unwrap() {
+        offset = window.end;
+        if let Some(data) = host.read_for_rewrite(head, window) {
+            moved += host.finish_rewrite(&data.unwrap());
+        }
+    }
+    moved
+}
+
+#[test]
+fn a_rewrite_makes_the_head_contiguous_and_keeps_its_blocks_shared() {
+    let (mut host, head) = aged(1);
+    let used = host.store().usage().used_bytes;
+    assert!(is_scattered(&mut host, &head));
+    assert_eq!(rewrite_all(&mut host, &head), BYTES.div_ceil(4096));
+    host.fsck();
+    host.compare();
+    assert!(!is_scattered(&mut host, &head));
+    assert_eq!(host.store().usage().used_bytes, used);
+    assert_eq!(host.store().allocated_bytes(PG, 1), Some(used));
+}
+
+#[test]
+fn a_rewrite_survives_a_crash_at_every_boundary() {
+    for steps in 0..24 {
+        let (mut host, head) = aged(steps);
+        rewrite_all(&mut host, &head);
+        // These would take the old blocks, if those were free too early.
+        for name in [2, 4] {
+            change(&mut host, |t, rng| t.write(&object(name), 0, random_data(rng, 0, 900_000)));
+            host.store().checkpoint();
+            (0..steps / 2).for_each(|_| _ = host.step());
+        }
+        host.crash();
+        host.fsck();
+    }
+}
+
+#[test]
+fn a_write_during_the_read_cancels_the_rewrite_even_with_the_same_checksum() {
+    let (mut host, head) = aged(2);
+    let data = host.read_for_rewrite(&head, 0..1 << 20).unwrap().unwrap();
+    // Adding the polynomial leaves a CRC as it is.
+    let mut twin = data.bytes[..4096].to_vec();
+    twin.iter_mut().zip([0x41, 0x06, 0x71, 0xdb, 0x01]).for_each(|(byte, term)| *byte ^= term);
+    let twin = Data::checksummed(0, twin.into());
+    assert_eq!(twin.crcs[0], data.crcs[0]);
+    change(&mut host, |t, _| t.write(&head, 0, twin));
+    assert_eq!(host.finish_rewrite(&data), 0);
+    host.compare();
+}
+
+#[test]
+fn blocks_that_another_object_maps_stay() {
+    let (mut host, head) = aged(3);
+    change(&mut host, |t, _| {
+        t.clone_data(&head, &object(2));
+        t.truncate(&object(2), 8 * 4096);
+    });
+    assert_eq!(rewrite_all(&mut host, &head), BYTES.div_ceil(4096) - 8);
+    host.fsck();
+    host.compare();
+
+    // Nothing is even read if so little can move that nothing is gained.
+    let (mut host, head) = aged(3);
+    change(&mut host, |t, _| t.clone_data(&head, &object(2)));
+    assert!(host.read_for_rewrite(&head, 0..1 << 20).is_none());
+}
+
+#[test]
+fn a_nearly_full_store_keeps_its_room_for_clients() {
+    let (mut host, head) = aged(4);
+    let usage = host.store().usage();
+    let filler = usage.total_bytes - usage.used_bytes - (1200 << 10);
+    change(&mut host, |t, rng| t.write(&object(2), 0, random_data(rng, 0, filler)));
+    assert!(host.read_for_rewrite(&head, 0..1 << 20).is_none());
+}
+
+#[test]
+fn rewrites_among_random_transactions_and_crashes_change_nothing() {
+    let mut moved = 0;
+    for seed in 0..40 {
+        let mut host = Host::new(seed, capacity(), tiny());
+        for _ in 0..60 {
+            let head = object(2 * host.rng.below(2));
+            let window = host.store().find_scattered(&head, 0).unwrap();
+            let data = window.and_then(|window| host.read_for_rewrite(&head, window));
+            if data.is_none() || host.rng.chance(1, 3) {
+                let t = host.random_transaction(4, 100 << 10);
+                host.submit(t);
+                change(&mut host, |t, _| t.clone_data(&head, &head.at(SnapId(3))));
+                for offset in [0; 4].map(|_| host.rng.below(25) * 4096) {
+                    change(&mut host, |t, rng| {
+                        t.write(&head, offset, random_data(rng, offset, 4096))
+                    });
+                }
+            }
+            host.read_later();
+            moved += data.map_or(0, |data| host.finish_rewrite(&data.unwrap()));
+            (0..host.rng.below(10)).for_each(|_| _ = host.step());
+            if host.rng.chance(1, 6) {
+                host.crash();
+            }
+        }
+        host.fsck();
+        host.compare();
+    }
+    assert!(moved > 2000, "only {moved} blocks have moved");
+}
