@@ -75,7 +75,7 @@ impl Pg {
             return Some((chunk.began, Needs::ScrubMaps(chunk.waiting.iter().copied().collect())));
         }
         let held = ctx.map.flags().contains(Flag::NoScrub);
-        if !scrub.is_wanted() && held && scrub.is_due(ctx.wall_ms) {
+        if !scrub.is_ordered() && held && (scrub.is_wanted() || scrub.is_due(ctx.wall_ms)) {
             return Some((scrub.wanted_since(), Needs::Flag(Flag::NoScrub.as_str().into())));
         }
         if let Some(needs) = &scrub.deferral {
@@ -101,6 +101,7 @@ impl Pg {
             let whom: Vec<String> = chunk.waiting.iter().map(OsdId::to_string).collect();
             let text = format!("PG {}: scrub aborted, no reply from {}", self.id, whom.join(", "));
             ctx.log(LogLevel::Warning, text);
+            self.scrub.give_up();
             self.scrub_reset(ctx);
             // The same chunk comes next, and writes to it must get most of the time.
             self.scrub.try_at(ctx.now + CHUNK_TIME_MAX * 4);

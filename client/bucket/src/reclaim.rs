@@ -143,7 +143,11 @@ impl Store {
             Err(error) if error.is(Reason::NoRange) => return Ok(true),
             result => result?,
         }
-        let header = tree.header(0).await?;
+        let header = match tree.header(0).await {
+            // The upload's other garbage row has just taken it.
+            Err(error) if error.is(Reason::NoRange) => return Ok(true),
+            result => result?,
+        };
         if header.counters.intents + header.counters.garbage > 0 {
             return Ok(false);
         }

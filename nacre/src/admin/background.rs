@@ -149,7 +149,10 @@ fn row(osd: OsdId, work: &Background) -> [String; 6] {
     let trimming = format!(
         "{trimming_pgs} PGs, {trimming_snaps} snapshots left, {clones_trimmed} clones done"
     );
-    let removing = format!("{} PGs, {} objects left", work.removing_pgs, work.removing_objects);
+    let removing = match (work.removing_pgs, work.removing_objects) {
+        (pgs, 0) => format!("{pgs} PGs"),
+        (pgs, objects) => format!("{pgs} PGs, {objects} objects left"),
+    };
 
     let scrub = work.scrubs.iter().max_by_key(|scrub| scrub.running).map(|scrub| {
         let kind = if scrub.deep { " deep" } else { "" };

@@ -145,10 +145,8 @@ impl<S: ObjectStore> Osd<S> {
         core.config_epoch = config.epoch;
         core.configure_qos(&config);
         let (me, mut tunables) = (EntityName::Osd(core.config.id), core.started_with.clone());
-        core.shared.auto_defragment = match config.get(&me, "osd_auto_defragment") {
-            None | Some("hdd") => core.config.device_class == "hdd",
-            Some(value) => value == "all",
-        };
+        let defragment = config.get(&me, "osd_auto_defragment").filter(|value| *value != "hdd");
+        core.shared.auto_defragment = defragment.map(|value| value == "all");
         core.shared.budget.hours = crate::pg::shared::Hours::of(&config, &me);
         for name in Tunables::names() {
             if let Some(value) = config.get(&me, name)

@@ -79,6 +79,8 @@ impl<S: ObjectStore> Osd<S> {
             return;
         }
 
+        // The pause and the hours belong to the discarded history, and nothing could end them.
+        self.core.shared.budget.hours = Default::default();
         let dropped = self.pgs.keys().filter(|id| !rejoin.keep.contains(&id.as_u64()));
         for id in dropped.copied().collect::<Vec<PgId>>() {
             self.with_pg(now, out, id, |pg, ctx| {

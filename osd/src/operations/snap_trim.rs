@@ -19,13 +19,21 @@ impl Pg {
         self.trimming.next().filter(|_| self.is_active())
     }
 
+    /// Whether an OSD with the PG's replicas or shards is so full that freeing space must not wait.
+    pub(crate) fn is_nearfull(&self, ctx: &PgContext<'_>) -> bool {
+        let holders = ctx.map.shard_pg(self.id).map_or(&[][..], |pg| ctx.map.pg_members(pg));
+        ctx.map.lacks_space(self.id.pool)
+            || ctx.is_any_nearfull(&self.members.acting)
+            || ctx.is_any_nearfull(holders)
+    }
+
     /// Runs one unit, if there is something to trim and the budget admits it.
     pub(crate) fn snap_trim_tick(&mut self, ctx: &mut PgContext<'_>) {
         if !self.is_active() {
             return;
         }
-        if self.missing.is_empty() {
-            self.trimming.repeat();
+        if self.missing.len() <= self.recovery.unfound.len() {
+            self.trimming.repeat(self.missing.len());
         }
         let map = ctx.map.clone();
         let pool = map.pool(self.id.pool);
@@ -35,7 +43,7 @@ impl Pg {
         if let Err(needs) = self.gate(ctx, true) {
             return self.trimming.waits(ctx.now, needs);
         }
-        let size = match ctx.admit(self.id, Task::Trim, ctx.lacks_space(&self.members.acting)) {
+        let size = match ctx.admit(self.id, Task::Trim, self.is_nearfull(ctx)) {
             Admission::Now(_) if buggify("osd: one clone trimmed per turn") => 1,
             Admission::Now(size) => size,
             Admission::Queued => return self.trimming.goes_on(),
@@ -45,7 +53,9 @@ impl Pg {
         };
 
         // The index here lacks the clones that are still to be recovered.
-        self.trimming.repeats |= !self.missing.is_empty() && !mutant!(TrimSkipsMissing);
+        if !mutant!(TrimSkipsMissing) {
+            self.trimming.lacked = self.trimming.lacked.max(self.missing.len());
+        }
         self.trimming.goes_on();
         let head = self.log.head();
         for _ in 0..size {

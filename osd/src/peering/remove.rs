@@ -81,8 +81,12 @@ impl Pg {
         if *self.state() != State::Removing {
             return;
         }
-        // An OSD that is down has no clients, and may wait for the removal to rejoin the cluster.
-        let is_urgent = ctx.lacks_space(&[self.me]) || !ctx.map.is_up(self.me);
+        // A PG that is recreated here serves nothing until its old copy is gone.
+        let is_awaited = ctx
+            .map
+            .pg(self.id)
+            .is_some_and(|at| at.up.contains(&self.me) || at.acting.contains(&self.me));
+        let is_urgent = is_awaited || ctx.is_any_nearfull(&[self.me]);
         let Admission::Now(size) = ctx.admit(self.id, Task::Removal, is_urgent) else { return };
 
         let (first, end) = ObjectId::pg_key_range(self.id, self.pg_num);

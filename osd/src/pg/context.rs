@@ -181,7 +181,7 @@ impl PgContext<'_> {
     }
 
     /// Whether one of these OSDs is so full that work which frees its space must not wait.
-    pub(crate) fn lacks_space(&self, osds: &[OsdId]) -> bool {
+    pub(crate) fn is_any_nearfull(&self, osds: &[OsdId]) -> bool {
         let (ratios, fullness) = (self.map.ratios(), &self.shared.fullness);
         let used = |&osd: &OsdId| match osd == self.me() {
             true => fullness.own(self.store.usage()),

@@ -56,7 +56,8 @@ pub struct OsdShared {
     pub(crate) clones_trimmed: u64,
     /// The PGs that the rewriter is to walk, and whether deep scrubs add to them.
     pub(crate) fragmented: BTreeSet<PgId>,
-    pub(crate) auto_defragment: bool,
+    /// `None` leaves that to the device class.
+    pub(crate) auto_defragment: Option<bool>,
     scrubbing: Option<PgId>,
     /// First come; the slot goes to the first of them when it is free.
     scrub_waiting: VecDeque<PgId>,
@@ -115,7 +116,7 @@ impl OsdShared {
             budget: Default::default(),
             clones_trimmed: 0,
             fragmented: BTreeSet::new(),
-            auto_defragment: false,
+            auto_defragment: None,
             scrubbing: None,
             scrub_waiting: VecDeque::new(),
             fullness: Fullness::default(),

@@ -71,8 +71,7 @@ impl Pg {
         let flag = holding.iter().copied().find(|&flag| flags.contains(flag));
         // A move can wait for the permitted hours, unless it may relieve a full OSD.
         let restriction = ctx.shared.budget.hours.restriction(ctx.wall_ms);
-        let restriction =
-            restriction.filter(|_| only_moves && !ctx.lacks_space(&self.members.acting));
+        let restriction = restriction.filter(|_| only_moves && !self.is_nearfull(ctx));
         let hold =
             flag.map(|flag| Needs::Flag(flag.as_str().into())).or(restriction.map(|it| it.needs()));
         let held = hold.is_some();

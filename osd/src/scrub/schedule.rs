@@ -7,8 +7,8 @@ use std::time::Duration;
 const DAY_MS: u64 = 86_400_000;
 
 impl Pg {
-    /// Whether a scrub ignores pauses and permitted hours: it was ordered, or it is so late that rot
-    /// could go unseen. That is shortly before health reports `PG_NOT_DEEP_SCRUBBED`.
+    /// Whether a scrub ignores pauses and permitted hours: it was ordered, has found errors, or is so
+    /// late that rot could go unseen. That is shortly before health reports `PG_NOT_DEEP_SCRUBBED`.
     pub(super) fn scrub_is_urgent(&self, ctx: &PgContext<'_>, deep: bool) -> bool {
         let Some(pool) = ctx.map.pool(self.id.pool) else { return false };
         let (history, tunables) = (&self.info.history, &ctx.config.tunables);
@@ -20,15 +20,22 @@ impl Pg {
         let last = if deep { history.last_deep_scrub_ms } else { history.last_scrub_ms };
         let age_ms =
             ctx.wall_ms.saturating_sub(last.max(pool.created_ms).max(ctx.map.created_ms()));
-        self.scrub.is_ordered() || age_ms > (2000 * interval).max(DAY_MS)
+        // Errors count only at the end of a scrub, and until then a bad replica may serve reads.
+        let has_errors = self.scrub.run().is_some_and(|run| run.errors > 0);
+        self.scrub.is_ordered() || has_errors || age_ms > (2000 * interval).max(DAY_MS)
     }
 
     /// The scrub to begin now, if any: whether it is deep, and whether it repairs.
     pub(super) fn due(&mut self, ctx: &mut PgContext<'_>) -> Option<(bool, bool)> {
-        if let Some(asked) = self.scrub.asked() {
-            return Some(asked);
-        }
         let (history, pool) = (&self.info.history, ctx.map.pool(self.id.pool)?);
+        let is_off = |flag: Flag| ctx.map.flags().contains(flag) || pool.has_option(flag.as_str());
+        if let Some((deep, repair)) = self.scrub.asked() {
+            // The flags also hold a scheduled scrub that was interrupted.
+            let is_held = is_off(Flag::NoScrub) || deep && is_off(Flag::NoDeepScrub);
+            if self.scrub.is_ordered() || !is_held {
+                return Some((deep, repair));
+            }
+        }
         let millis = |option: &str, default: Duration| {
             let seconds = pool.seconds_option(option);
             seconds.map_or(default.as_millis() as u64, |seconds| seconds * 1000)
@@ -45,7 +52,6 @@ impl Pg {
             0 => ctx.wall_ms + spread.min(longest),
             last => last + (interval + spread / 2).min(longest),
         });
-        let is_off = |flag: Flag| ctx.map.flags().contains(flag) || pool.has_option(flag.as_str());
         // Only a deep scrub can find that its errors are gone.
         let is_deep_due = ctx.wall_ms > history.last_deep_scrub_ms + deep_interval
             || history.deep_scrub_errors > 0;

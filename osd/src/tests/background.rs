@@ -211,3 +211,44 @@ fn an_interrupted_deep_scrub_goes_on_and_finds_every_error() {
         assert!(requests(&c) <= 2 * 12, "only one chunk is repeated");
     }
 }
+
+/// Runs a scheduled scrub of 320 objects until its fourth chunk.
+fn begin_scheduled_scrub(c: &mut Cluster) {
+    c.configure(&config(1, &[("osd", "osd_scrub_interval", "20")]));
+    c.run_until("some chunks are done", |c| c.delivered.get("ScrubRequest") == Some(&8));
+}
+
+#[test]
+fn a_scrub_that_has_found_an_error_finishes_in_a_pause() {
+    let mut c = Cluster::new(3, 3, 1);
+    write_clones(&mut c, 320, &[]);
+    let replica = OsdId((c.primary(PG).0 + 1) % 3);
+    c.disk(replica).objects.pop_first();
+    begin_scheduled_scrub(&mut c);
+    pause(&mut c, 2, true);
+    c.run_until("it ends", |c| has_logged(c, "scrub found 1 errors"));
+}
+
+#[test]
+fn a_suspended_scrub_obeys_the_flags_and_is_no_order_to_the_next_primary() {
+    for moves in [false, true] {
+        let mut c = Cluster::new(3, 3, 1);
+        c.change(|map, step| step.flags = Some(map.flags().with_level(nacre_types::Level::NEWEST)));
+        write_clones(&mut c, 320, &[]);
+        begin_scheduled_scrub(&mut c);
+        pause(&mut c, 2, true);
+        c.wait(10);
+
+        if moves {
+            let mut members = c.map.pg_members(PG).to_vec();
+            members.rotate_left(1);
+            c.change(|_, step| drop(step.pg_upmap.insert(PG, members)));
+        } else {
+            c.change(|map, step| step.flags = Some(map.flags().with(nacre_maps::Flag::NoScrub)));
+            c.settle();
+            pause(&mut c, 3, false);
+        }
+        c.wait(60);
+        assert!(c.is_clean() && !has_logged(&c, "scrub ok"));
+    }
+}

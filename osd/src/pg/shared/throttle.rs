@@ -20,6 +20,8 @@ const CLIENTS_IDLE: Duration = Duration::from_secs(1);
 const UNIT_BYTES: u64 = 64 << 10;
 /// What operations usually take, until that is known.
 const USUAL_START: Duration = Duration::from_millis(4);
+/// After so many operations it is known, even on a hard disk.
+const LEARNED_MIN: u32 = 256;
 /// So many of a hundred operations usually take longer than what is called usual.
 const USUAL_SLOWER_PERCENT: u32 = 2;
 /// Operations that take so many times as long as usual are slow; of a hundred so many may be.
@@ -57,6 +59,8 @@ pub struct Throttle {
     last_client_op: Instant,
     /// What all but a few operations took when nothing was being recovered.
     usual: Duration,
+    /// The number of operations that it was learned from.
+    learned: u32,
     /// Operations since the last adjustment, and how many of them were slow.
     operations: u32,
     slow: u32,
@@ -80,6 +84,7 @@ impl Throttle {
             adjusted: Instant::ZERO,
             last_client_op: Instant::ZERO,
             usual: USUAL_START,
+            learned: 0,
             operations: 0,
             slow: 0,
             has_tasks: false,
@@ -190,7 +195,9 @@ impl Throttle {
         let recovers = is_filled || self.is_busy();
         let were_idle = now.since(std::mem::replace(&mut self.last_client_op, now)) > CLIENTS_IDLE;
         let is_undisturbed = !recovers && !self.has_tasks;
-        if is_undisturbed {
+        // An OSD may have background work from its start, and must still learn what is usual.
+        if is_undisturbed || !recovers && self.learned < LEARNED_MIN {
+            self.learned = self.learned.saturating_add(1);
             self.learn(took);
         }
         // It begins carefully: the other way round clients suffer until that is noticed.

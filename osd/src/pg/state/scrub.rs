@@ -143,6 +143,14 @@ impl Scrub {
         Some(run)
     }
 
+    /// Suspends the run. Unlike after `interrupt`, it goes on only when a scrub is due again.
+    pub fn give_up(&mut self) {
+        let wanted = self.wanted;
+        self.interrupt();
+        self.wanted = wanted;
+        self.is_ordered &= wanted.is_some();
+    }
+
     /// The earliest time at which to try to begin a run.
     pub fn next_try(&self) -> Instant {
         self.next_try
@@ -232,8 +240,10 @@ impl Scrub {
     /// on which OSD is the primary.
     pub(crate) fn take_wanted(&mut self) -> Option<bool> {
         let (deep, _) = self.wanted.take_if(|(_, repair)| !*repair)?;
+        // A scheduled scrub is due on the next primary too, where it must not count as an order.
+        let is_ordered = self.is_ordered();
         (self.suspended, self.is_ordered) = (None, false);
-        Some(deep)
+        is_ordered.then_some(deep)
     }
 
     /// What a child inherits: a scrub that was requested covers its objects too.

@@ -21,6 +21,8 @@ pub struct Trimming {
     cursor: Option<(SnapId, Vec<u8>)>,
     /// Another pass is to follow this one.
     pub repeats: bool,
+    /// The most objects that the primary has lacked during this pass.
+    pub lacked: usize,
     /// The last write of the unit that is under way.
     pub unit_end: Option<EVersion>,
     /// When it next asks the budget. It is `None` while the budget is to call.
@@ -30,9 +32,12 @@ pub struct Trimming {
 }
 
 impl Trimming {
-    /// Begins another pass over all removed snapshots, if one is wanted and this one is over.
-    pub fn repeat(&mut self) {
-        if self.repeats && self.pending.is_empty() && self.unit_end.is_none() {
+    /// Once this pass is over, begins another if one is wanted or the primary lacks fewer objects.
+    pub fn repeat(&mut self, lacks: usize) {
+        if (self.repeats || lacks < self.lacked)
+            && self.pending.is_empty()
+            && self.unit_end.is_none()
+        {
             *self = Trimming::default();
         }
     }
