@@ -63,10 +63,9 @@ impl<S: ObjectStore> Osd<S> {
 
     /// Looks for PGs that were nominated since the last tick.
     pub(super) fn rewrite_tick(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
-        let is_idle = self.core.rewriter.walk.is_none();
-        if is_idle && self.core.timers.stats <= now && buggify("osd: all PGs are defragmented") {
+        if self.defragmenting().pgs == 0 && buggify("store: needless rewrites") {
             self.order_rewrite(now, out);
-        } else if is_idle && !self.core.shared.fragmented.is_empty() {
+        } else if self.core.rewriter.walk.is_none() && !self.core.shared.fragmented.is_empty() {
             self.rewrite_turn(now, out);
         }
     }

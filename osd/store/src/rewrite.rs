@@ -29,11 +29,15 @@ const RUNS_MAX: usize = 4;
 /// With more clones, the blocks that they share stay: each clone costs a seek in the index.
 const CLONES_MAX: usize = 32;
 
+/// The simulator's objects are small and young, so it also has them rewritten without a gain.
+const NEEDLESS: &str = "store: needless rewrites";
+
 /// The window that is being read. Its blocks are logical ones.
 #[derive(Debug)]
 pub(crate) struct Rewrite {
     head: ObjectId,
     blocks: Range<u64>,
+    needs_gain: bool,
 }
 
 /// A logical block that can move, and the members of the family that map it.
@@ -62,8 +66,7 @@ impl<K: Kv> Store<K> {
         offset: u64,
     ) -> Result<Option<Range<u64>>, StoreError> {
         let (number, size) = self.with_onode(id, (0, 0), |onode| (onode.number, onode.size))?;
-        let runs_max =
-            if buggify("store: rewrite what is hardly scattered") { 1 } else { RUNS_MAX };
+        let runs_max = if buggify(NEEDLESS) { 0 } else { RUNS_MAX };
         if size <= runs_max as u64 * BLOCK_U64 {
             return Ok(None);
         }
@@ -91,7 +94,8 @@ impl<K: Kv> Store<K> {
     ) -> Result<bool, StoreError> {
         // Whole blocks, because the last one's checksum also covers the zeroes after the end.
         let blocks = bytes.start / BLOCK_U64..bytes.end.div_ceil(BLOCK_U64);
-        let rewrite = Rewrite { head: head.clone(), blocks: blocks.clone() };
+        let rewrite =
+            Rewrite { head: head.clone(), blocks: blocks.clone(), needs_gain: !buggify(NEEDLESS) };
         if self.failed || self.with_plan(&rewrite, |_, _, moves| moves.is_empty())? {
             return Ok(false);
         }
@@ -119,11 +123,12 @@ impl<K: Kv> Store<K> {
             &data.bytes[at..at + BLOCK]
         };
 
-        let moved = self.with_plan(&rewrite, |store, family, moves| {
+        let moved = self.with_plan(&rewrite, |store, family, mut moves| {
+            if mutant!(RewriteUndoesWrite) {
+                moves.iter_mut().for_each(|one| one.crc = crc32(bytes_of(one)));
+            }
             // Replay would take a record whose data fails its checksums for a torn one.
-            let is_sound =
-                |one: &Move| crc32(bytes_of(one)) == one.crc || mutant!(RewriteUndoesWrite);
-            if moves.is_empty() || !moves.iter().all(is_sound) {
+            if moves.is_empty() || moves.iter().any(|one| crc32(bytes_of(one)) != one.crc) {
                 return Ok(0);
             }
             let Some(first) = store.allocator.run(moves.len() as u64) else { return Ok(0) };
@@ -160,7 +165,8 @@ impl<K: Kv> Store<K> {
             let (index, at) = locate(one.block);
             for &user in &one.users {
                 let object = &mut family[user].1;
-                self.shard(object, index)?.blocks[at] = to;
+                let shard = self.shard(object, index)?;
+                (shard.blocks[at], shard.crcs[at]) = (to, one.crc);
                 object.dirty_shards.insert(index);
             }
             if one.users.len() > 1 {
@@ -240,7 +246,7 @@ impl<K: Kv> Store<K> {
             object.shards.range(locate(rewrite.blocks.start).0..).take(WINDOW_SHARDS as usize)
         });
         let record_bytes: usize = shards.map(|(_, shard)| shard.encode().len()).sum();
-        let is_worthwhile = 2 * runs(after) <= runs(before)
+        let is_worthwhile = (2 * runs(after) <= runs(before) || !rewrite.needs_gain)
             && record_bytes as u64 <= self.record_bytes_max()
             && self.allocator.can_lend(moves.len() as u64);
         Ok(if is_worthwhile { moves } else { Vec::new() })

@@ -215,9 +215,12 @@ fn nth_seed_arming(site: &'static str, nth: u64) -> u64 {
 /// Where a bug has a chance to show.
 fn options(bug: Mutant, seed: u64) -> Options {
     use Mutant::*;
-    // Only then can the power go between two transactions of one split.
-    let seed =
-        if bug == SplitParentFirst { nth_seed_arming("store: short record", seed) } else { seed };
+    let seed = match bug {
+        // Only then can the power go between two transactions of one split.
+        SplitParentFirst => nth_seed_arming("store: short record", seed),
+        RewriteUndoesWrite | RewriteMissesUser => nth_seed_arming("store: needless rewrites", seed),
+        _ => seed,
+    };
     let busy = busy(seed);
     // Two copies, one of which is enough: whoever comes back alone decides what is true.
     let pair = Options { size: 2, min_size: 1, osds: 2, ..busy.clone() };
@@ -410,12 +413,24 @@ fn options(bug: Mutant, seed: u64) -> Options {
         CloneNotMade | TrimTakesClone | CloneUncounted => {
             Options { faults: faults("crash"), images: true, ..busy }
         }
-        RewriteUndoesWrite | RewriteMissesUser => {
+        // A write has to come while the rewrite waits for the disk.
+        RewriteUndoesWrite => Options {
+            faults: faults("buggify"),
+            images: true,
+            work: Work { clones: true, ..Work::REGISTERS },
+            disk_latency_mean: Duration::from_millis(5),
+            think: Duration::from_millis(1),
+            ..busy
+        },
+        RewriteMissesUser => {
             Options { faults: faults("buggify"), ..options(RollbackIgnored, seed) }
         }
         TrimSkipsMissing => Options {
-            faults: faults("crash,reweight"),
-            fault_interval: Duration::from_secs(1),
+            fault_interval: Duration::from_millis(700),
+            think: Duration::from_millis(1),
+            work: Work { registers: false, snapshots: true, clones: true, ..Work::REGISTERS },
+            log_entries: 1000,
+            lag_max: 1000,
             ..options(RollbackIgnored, seed)
         },
         SourceNotAwaited => Options {

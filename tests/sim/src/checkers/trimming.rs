@@ -4,9 +4,10 @@
 use crate::cluster::SimCluster;
 use crate::network::NodeId;
 use nacre_maps::OsdMap;
-use nacre_osd::objects::ops::load_info;
+use nacre_osd::objects::ops::{INFO_ATTR, ObjectInfo};
 use nacre_store::ObjectStore;
 use nacre_types::{ObjectId, PgId, SnapId};
+use prost::Message as _;
 use std::time::Duration;
 
 /// Waits for the time that the run allows for progress. The error names a clone that has stayed.
@@ -38,7 +39,8 @@ fn stale_clone(store: &dyn ObjectStore, map: &OsdMap, pg: PgId) -> Option<(Objec
     let (first, end) = ObjectId::pg_key_range(pg, pool.pg_num);
     let objects = store.list(&first, true, &end, usize::MAX).ok()?;
     objects.into_iter().filter(|object| !object.snap.is_head()).find_map(|clone| {
-        let snaps = load_info(store, &clone).ok()??.snaps;
+        let info = store.attr(&clone, INFO_ATTR.as_bytes()).ok()??;
+        let snaps = ObjectInfo::decode(info).ok()?.snaps;
         Some((clone, snaps.into_iter().find(|&snap| pool.snap_is_removed(SnapId(snap)))?))
     })
 }
