@@ -2,13 +2,11 @@
 //! and print the answer.
 
 pub mod auth;
-pub mod background;
 pub mod balancer;
 pub mod ca;
 pub mod config;
 pub mod crush;
 mod crush_msr;
-mod defragment;
 pub mod explain;
 pub mod fs;
 pub mod history;

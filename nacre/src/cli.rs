@@ -80,7 +80,7 @@ enum Command {
     Versions,
     /// Show, pause and schedule the OSDs' trimming, scrubbing and rebalancing.
     #[command(subcommand)]
-    Background(admin::background::BackgroundCommand),
+    Background(nacre_procedures::background::BackgroundCommand),
     /// Show and switch the balancer, which keeps the OSDs evenly filled.
     #[command(subcommand)]
     Balancer(admin::balancer::BalancerCommand),

@@ -71,7 +71,7 @@ impl Store {
             };
             Ok(unless_full(is_gone)?.then_some(name))
         };
-        stream::iter(items).map(|item| clear(item)).buffer_unordered(at_once).collect().await
+        stream::iter(items).map(clear).buffer_unordered(at_once).collect().await
     }
 
     /// Looks after the ranges that were merged into this one: they have garbage of their own, and

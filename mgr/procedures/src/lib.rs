@@ -3,6 +3,8 @@
 //!
 //! This crate is internal: its items can change in any release.
 
+pub mod background;
+pub mod defragment;
 pub mod fs_snapshots;
 pub mod mon_removal;
 pub mod osd_removal;

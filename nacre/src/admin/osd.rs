@@ -11,7 +11,7 @@ use nacre_client::{ErrorCode, OpError};
 use nacre_console::times;
 use nacre_host::{osd_local, osd_replacement};
 use nacre_maps::Fence;
-use nacre_procedures::osd_removal;
+use nacre_procedures::{defragment, osd_removal};
 use nacre_types::OsdId;
 use nacre_types::wording::Phrase;
 use std::process::ExitCode;
@@ -245,7 +245,7 @@ impl OsdCommand {
             OsdCommand::Reweight { osd, weight } => {
                 context.run(&osd::Reweight { id: osd.into(), weight })?
             }
-            OsdCommand::Defragment { osd, wait } => super::defragment::run(context, osd, wait)?,
+            OsdCommand::Defragment { osd, wait } => defragment::run(context, osd, wait)?,
             OsdCommand::ClearErrors { osd } => {
                 context.run_on_osd(osd, &ClearErrors {}, |answer, _| {
                     format!("cleared {} checksum errors of {osd}", answer.cleared)

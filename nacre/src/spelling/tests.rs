@@ -138,6 +138,9 @@ fn every_duration_and_rate_takes_the_one_spelling() {
             let values = ["2M", "2M/s", "2MiB/s", "none"].map(value);
             assert_eq!(values, [2_097_152.0, 2_097_152.0, 2_097_152.0, 0.0].map(Some), "{path}");
             counts[0] += 1;
+        } else if says(&["<begin-end>"]) {
+            // Hours of the day are no duration.
+            assert_eq!(["22-6", "2h"].map(|text| parse_value(&arg, text).is_some()), [true, false]);
         } else if says(&["<time>"]) {
             assert!(value("2h").is_some(), "{path} {arg}");
         } else if says(&["duration", "seconds", "minutes", "hours", "days", "how long", "interval"])

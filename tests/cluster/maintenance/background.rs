@@ -3,11 +3,13 @@
 use super::TIMEOUT;
 use anyhow::{Result, ensure};
 use nacre_tests::cluster::{Cluster, alone, says, wait_for};
+use nacre_tests::page::type_page;
 use nacre_tests::sample::noise;
 use nacre_tests::tool::run;
 use serde_json::Value;
 use std::process::Command;
 
+const PAGE: &str = include_str!("../../../docs/operations/background.md");
 const IMAGE_BYTES: u64 = 8 << 20;
 const SNAPSHOTS: u64 = 12;
 
@@ -80,6 +82,7 @@ fn an_image_with_snapshots_is_scrubbed_defragmented_and_trimmed() -> Result<()> 
     wait_for("trimming", TIMEOUT, || Ok(sum(&cluster, "trimming_pgs")? == 0))?;
     ensure!(sum(&cluster, "clones_trimmed")? >= SNAPSHOTS);
 
+    type_page(&cluster, PAGE)?;
     cluster.line("config set osd.1 osd_background_end_hour 3")?;
     says(&cluster.line("background hours 22-6")?, &["22:00 to 06:00 UTC"])?;
     ensure!(cluster.line("config get osd.1 osd_background_end_hour")?.trim() == "6");

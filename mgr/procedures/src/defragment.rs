@@ -1,16 +1,16 @@
 //! `nacre osd defragment`.
 
-use super::Context;
 use anyhow::{Context as _, ensure};
 use nacre_admin::osd_daemon::background::{Defragment, FullStatus};
 use nacre_admin::text::human_bytes;
 use nacre_client::Cluster;
-use nacre_console::output;
+use nacre_console::{Context, output};
 use nacre_types::OsdId;
 use std::time::Duration;
 
 const POLL: Duration = Duration::from_millis(500);
 
+/// Orders the rewrite, and prints how far it is. If it `waits`, that is its end.
 pub fn run(context: &Context, osd: OsdId, waits: bool) -> anyhow::Result<()> {
     let progress = context.with_cluster(async |cluster: Cluster| {
         let before = cluster.ask_osd(osd, &FullStatus {}).await?;

@@ -1,12 +1,11 @@
 //! `nacre background`: shows, pauses and schedules the OSDs' background work.
 
-use super::Context;
 use clap::Subcommand;
 use nacre_admin::config::{Dump, Rm, Set, Settings};
 use nacre_admin::osd_daemon::background::{Background, FullStatus};
 use nacre_admin::text::{Table, utc};
 use nacre_client::{Cluster, ErrorCode};
-use nacre_console::{output, times};
+use nacre_console::{Context, output, times};
 use nacre_types::OsdId;
 use serde_json::json;
 
