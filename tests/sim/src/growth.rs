@@ -107,7 +107,11 @@ impl Growth<'_> {
         self.add_host()?;
         self.check_voters(1)?;
         self.add_host()?;
-        self.wait("one replica per host", Self::is_spread)?;
+        self.wait("one replica per host", |growth| {
+            // The monitors do not spread a pool that has scrub errors.
+            growth.order_repairs();
+            growth.is_spread()
+        })?;
         self.check_voters(3)?;
         if self.beside.as_ref().is_some_and(|safety| !safety.is_healed()) {
             self.cluster.world.mark("growth: spread over three hosts under faults");
@@ -273,12 +277,16 @@ impl Growth<'_> {
         Ok(())
     }
 
-    /// A disk of a PG with scrub errors cannot be replaced, because it may have the good copy.
-    fn repair(&mut self) -> Checked {
+    fn order_repairs(&mut self) {
         for pg in self.cluster.inconsistent_pgs() {
             self.cluster
                 .as_admin(async move |handle| drop(handle.pg_admin(pg, "repair", "{}").await));
         }
+    }
+
+    /// A disk of a PG with scrub errors cannot be replaced, because it may have the good copy.
+    fn repair(&mut self) -> Checked {
+        self.order_repairs();
         self.wait("the repair of scrub errors", |growth| {
             Ok(growth.cluster.inconsistent_pgs().is_empty() && growth.is_spread()?)
         })
