@@ -6,6 +6,7 @@ use nacre_admin::osd_daemon::background::{Background, FullStatus};
 use nacre_admin::text::{Table, utc};
 use nacre_client::{Cluster, ErrorCode};
 use nacre_console::{Context, output, times};
+use nacre_net::clock::Clock;
 use nacre_types::OsdId;
 use serde_json::json;
 
@@ -64,7 +65,7 @@ impl BackgroundCommand {
         let (json, text) = context.with_cluster(async |cluster: Cluster| match self {
             BackgroundCommand::Status => status(&cluster).await,
             BackgroundCommand::Pause { seconds } => {
-                let until = cluster.wall_ms().div_ceil(1000) + seconds;
+                let until = Clock::start().wall_ms().div_ceil(1000) + seconds;
                 change(&cluster, &[(PAUSED_UNTIL, until)]).await?;
                 let text = format!("background work is paused until {}", utc(until * 1000));
                 Ok((json!({"paused_until_ms": until * 1000}), text))
