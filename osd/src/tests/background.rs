@@ -8,6 +8,7 @@ use nacre_maps::SnapRange;
 use nacre_types::{Needs, OsdId};
 use nacre_wire::op::{Extent, ObjectOpKind};
 use nacre_wire::{Data, ErrorCode};
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Gives each of so many objects one clone for each snapshot.
 fn write_clones(c: &mut Cluster, objects: u64, snaps: &[u64]) {
@@ -71,11 +72,11 @@ fn a_removal_searches_as_often_beside_many_removed_snapshots_as_beside_few() {
         set_removed(&mut c, removed());
         c.wait(5);
 
-        let (before, scans) = (clones(&c), c.disk(OsdId(0)).index_scans.get());
+        let (before, scans) = (clones(&c), c.disk(OsdId(0)).index_scans.load(Relaxed));
         set_removed(&mut c, removed().chain([9000]));
         c.wait(5);
         assert_eq!(before - clones(&c), 8);
-        c.disk(OsdId(0)).index_scans.get() - scans
+        c.disk(OsdId(0)).index_scans.load(Relaxed) - scans
     };
     assert_eq!(searches(100), searches(2));
 }

@@ -10,6 +10,8 @@ use nacre_types::{BLOCK_U64, ObjectId, PgId};
 use nacre_wire::transaction::Op;
 use nacre_wire::{Data, Transaction};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// One object of the model.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -34,8 +36,8 @@ pub struct ModelStore {
     pub freed_bytes: u64,
     /// Reads of fewer bytes are not done before this is smaller.
     pub slow_below: u64,
-    /// How often the index of objects was searched.
-    pub index_scans: std::cell::Cell<u64>,
+    /// How often the index of objects was searched. A `Cell` would take `Sync` from this type.
+    pub(crate) index_scans: Arc<AtomicU64>,
     slow: Vec<(u64, StoreEvent)>,
     events: VecDeque<StoreEvent>,
 }
@@ -233,7 +235,7 @@ impl ObjectStore for ModelStore {
         end: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StoreError> {
-        self.index_scans.set(self.index_scans.get() + u64::from(pg == nacre_store::OBJECT_INDEX));
+        self.index_scans.fetch_add(u64::from(pg == nacre_store::OBJECT_INDEX), Relaxed);
         for ((of, key), value) in self.meta.range((pg, first.to_vec())..) {
             if *of != pg || (!end.is_empty() && key[..] >= *end) || !visit(key, value) {
                 break;
