@@ -18,7 +18,7 @@ impl Level {
     /// Release 0.1.0, which knows nothing of levels.
     pub const FIRST: Level = Level(1);
     /// The highest level that this build knows.
-    pub const NEWEST: Level = Level(3);
+    pub const NEWEST: Level = Level(4);
 
     /// Reads a number that was stored or sent. An absent one, which is 0, means the first level.
     pub fn new(number: u64) -> Level {
@@ -57,6 +57,7 @@ impl Level {
             1 => "Nacre 0.1.0 or later".into(),
             2 => "Nacre 0.2.0 or later".into(),
             3 => "Nacre 0.3.0 or later".into(),
+            4 => "Nacre 0.4.0 or later".into(),
             level => format!("a release of Nacre that knows level {level}"),
         }
     }

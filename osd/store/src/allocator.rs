@@ -26,6 +26,8 @@ pub(crate) struct Allocator {
     quarantine: VecDeque<(u64, u64, u64)>,
     quarantined: u64,
     lent: u64,
+    /// The blocks that the index holds. They count as used, but only the index records them.
+    spilled: RangeSet,
     cursor: u64,
     total: u64,
     reserve: u64,
@@ -43,6 +45,7 @@ impl Allocator {
             quarantine: VecDeque::new(),
             quarantined: 0,
             lent: 0,
+            spilled: RangeSet::new(),
             cursor,
             total,
             reserve,
@@ -184,6 +187,39 @@ impl Allocator {
     /// Whether so many blocks can be spared for a while: whoever was promised space must find it.
     pub fn can_lend(&self, count: u64) -> bool {
         self.free.total() >= count + self.soon() + self.total / 16
+    }
+
+    /// The blocks that the index may still get. Half of the reserve stays for unsharing.
+    pub fn spare_for_index(&self) -> u64 {
+        self.free.total().saturating_sub(self.reserve / 2)
+    }
+
+    /// Takes `count` blocks for the index, as (first, count) runs.
+    pub fn spill(&mut self, count: u64) -> Option<Vec<(u64, u64)>> {
+        let runs = self.many(count)?;
+        runs.iter().for_each(|&(first, count)| self.spilled.insert(first, first + count));
+        Some(runs)
+    }
+
+    /// Takes blocks that the index had before the mount. Returns false if they are not all free.
+    pub fn adopt_spilled(&mut self, first: u64, count: u64) -> bool {
+        let is_free = self.free.contains(first, first + count);
+        if is_free {
+            self.free.remove(first, first + count);
+            self.spilled.insert(first, first + count);
+        }
+        is_free
+    }
+
+    /// Frees blocks that the index has returned.
+    pub fn unspill(&mut self, first: u64, count: u64) {
+        assert!(
+            self.spilled.contains(first, first + count),
+            "the index returns only its own blocks"
+        );
+        self.spilled.remove(first, first + count);
+        self.free.insert(first, first + count);
+        self.long_runs.note_freed(&self.free, first, count);
     }
 
     /// Withholds free blocks until they are given back.

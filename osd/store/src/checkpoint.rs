@@ -44,6 +44,7 @@ impl<K: Kv> Store<K> {
         if self.failed {
             return;
         }
+        self.serve_spill();
         self.start_merges();
         if self.deferred.is_writing() {
             return;

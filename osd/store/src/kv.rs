@@ -5,7 +5,7 @@
 //! the state of a completed flush, no older than the last that was reported (column families or
 //! none: one keyspace).
 
-use crate::Changes;
+use crate::{Changes, Spill};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -62,4 +62,10 @@ pub trait Kv {
     /// Makes what was written durable and waits for it, and for a flush under way. Only at mount,
     /// format and unmount.
     fn flush_sync(&mut self) -> Result<(), KvError>;
+
+    /// The part of the index that lives in data blocks, if this index can have one.
+    #[doc(hidden)]
+    fn spill(&self) -> Option<&dyn Spill> {
+        None
+    }
 }

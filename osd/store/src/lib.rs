@@ -31,6 +31,7 @@ mod omap_usage;
 mod read;
 mod rewrite;
 mod sharing;
+mod spill;
 mod store;
 mod superblock;
 #[cfg(any(test, feature = "testing"))]
@@ -50,5 +51,7 @@ pub use object_store::{
     OBJECT_INDEX, OMAP_PAGE_BYTES_MAX, OSD_META, ObjectStat, ObjectStore, StoreError, StoreEvent,
     StoreStats, Usage, meta_of,
 };
+#[doc(hidden)]
+pub use spill::Spill;
 pub use store::{ReplayReport, Store, StoreConfig};
 pub use superblock::{FORMAT_VERSION, JOURNAL_BYTES_MIN, OpenError, Superblock, inspect};

@@ -97,6 +97,7 @@ impl<K: Kv> Store<K> {
             config,
             superblock,
         };
+        store.claim_spilled()?;
         store.maintain();
         Ok(store)
     }

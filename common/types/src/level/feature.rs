@@ -95,6 +95,9 @@ features! {
     3 S3Teams "S3 users, roles, single sign-on, notifications and websites"
     3 ReplicaReads "Reading from the nearest replica"
     3 SubvolumeWriteBehind "Write-behind mounts of subvolumes"
+    4 SharedShards "Snapshots that take index space only for what has changed"
+    4 StoredFreeSpace "OSDs that start without reading their whole index"
+    4 IndexSpill "An index that grows into the data area"
 }
 
 #[cfg(test)]
