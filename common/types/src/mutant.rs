@@ -355,6 +355,12 @@ mutants! {
     #[cfg(feature = "mutants")]
     TrimSkipsMissing "trim-skips-missing" "clones that the primary recovers after a pass of trimming stay for good",
     #[cfg(feature = "mutants")]
+    SharedShardChanged "shared-shard-changed" "a write changes an extent map shard that a clone uses too",
+    #[cfg(feature = "mutants")]
+    ShardUserUncounted "shard-user-uncounted" "a clone is not counted as a user of its source's shards",
+    #[cfg(feature = "mutants")]
+    SpaceLogCutEarly "space-log-cut-early" "a lap of the free map also deletes the log of what changed during it",
+    #[cfg(feature = "mutants")]
     RewriteUndoesWrite "rewrite-undoes-write" "a window is rewritten as it was read, although a write has come since",
     #[cfg(feature = "mutants")]
     RewriteMissesUser "rewrite-misses-user" "a block moves although an object of another name maps it too",

@@ -98,19 +98,6 @@ impl RangeSet {
         self.ranges.range(at..).next().map(|(&s, &e)| (s, e))
     }
 
-    /// The whole range that contains `at`.
-    #[doc(hidden)]
-    pub fn around(&self, at: u64) -> Option<(u64, u64)> {
-        let (&start, &end) = self.ranges.range(..=at).next_back()?;
-        (end > at).then_some((start, end))
-    }
-
-    /// The end of the last range.
-    #[doc(hidden)]
-    pub fn end(&self) -> Option<u64> {
-        self.ranges.last_key_value().map(|(_, &end)| end)
-    }
-
     /// Takes all ranges out.
     pub fn clear(&mut self) {
         self.ranges.clear();

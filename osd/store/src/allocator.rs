@@ -1,4 +1,4 @@
-//! Free space in blocks, rebuilt from the index at mount.
+//! Free space in blocks.
 //!
 //! Allocation goes on where the last one ended, prefers one contiguous run anywhere on the device,
 //! and falls back to the longest pieces, so that space that is there can always be used. Freed blocks
@@ -6,7 +6,12 @@
 //! replaying an older record would find somebody else's data. Free blocks are lent for as long as the
 //! device discards them.
 
+mod free_map;
 mod long_runs;
+mod segment;
+
+pub(crate) use free_map::FreeMap;
+pub(crate) use segment::Segment;
 
 use long_runs::LongRuns;
 use nacre_types::checksum::BLOCK_U64;
@@ -20,12 +25,12 @@ const RECLAIM_BYTES_MIN: u64 = 16 << 20;
 
 #[derive(Debug)]
 pub(crate) struct Allocator {
-    free: RangeSet,
+    free: FreeMap,
     long_runs: LongRuns,
     /// (record, first, count), in record order.
     quarantine: VecDeque<(u64, u64, u64)>,
     quarantined: u64,
-    lent: u64,
+    lent: RangeSet,
     /// The blocks that the index holds. They count as used, but only the index records them.
     spilled: RangeSet,
     cursor: u64,
@@ -36,15 +41,15 @@ pub(crate) struct Allocator {
 impl Allocator {
     /// `free` of `total` blocks. What [`Allocator::usage`] shows leaves a reserve out, so that
     /// whoever keeps to it always has space for metadata's sake: unsharing, unaligned edges.
-    pub fn new(free: RangeSet, total: u64) -> Allocator {
-        let cursor = free.iter().next().map_or(0, |r| r.0);
+    pub fn new(free: FreeMap, total: u64) -> Allocator {
+        let cursor = free.next_run(0..u64::MAX, 1).map_or(0, |r| r.0);
         let reserve = (total / 64).max(16).min(total / 4);
         Allocator {
             long_runs: LongRuns::of(&free),
             free,
             quarantine: VecDeque::new(),
             quarantined: 0,
-            lent: 0,
+            lent: RangeSet::new(),
             spilled: RangeSet::new(),
             cursor,
             total,
@@ -63,7 +68,7 @@ impl Allocator {
 
     /// Blocks that are nobody's and cannot be allocated yet.
     pub fn withheld_blocks(&self) -> u64 {
-        self.quarantined + self.lent
+        self.quarantined + self.lent.total()
     }
 
     /// Whether so much waits in quarantine that a checkpoint is due: half as much as is free, or
@@ -92,7 +97,8 @@ impl Allocator {
 
     /// One block, next to the last one if possible.
     pub fn one(&mut self) -> Option<u64> {
-        let (first, _) = self.free.next_from(self.cursor).or_else(|| self.free.next_from(0))?;
+        let next = |at: u64| self.free.next_run(at..u64::MAX, 1);
+        let (first, _) = next(self.cursor).or_else(|| next(0))?;
         self.take(first, 1);
         Some(first)
     }
@@ -110,7 +116,7 @@ impl Allocator {
                 wanted /= 2;
                 continue;
             };
-            let part = missing.min(self.free.next_from(first)?.1 - first);
+            let part = self.free.run_end(first, missing) - first;
             self.take(first, part);
             runs.push((first, part));
             missing -= part;
@@ -134,7 +140,7 @@ impl Allocator {
         let mut at = self.cursor;
         let mut wrapped = false;
         for _ in 0..LOOK_MAX {
-            match self.free.next_from(at) {
+            match self.free.next_run(at..u64::MAX, count) {
                 Some((first, end)) if end - first >= count => return Some(first),
                 Some((_, end)) => at = end,
                 None if wrapped => return None,
@@ -145,8 +151,8 @@ impl Allocator {
     }
 
     fn take(&mut self, first: u64, count: u64) {
-        assert!(self.free.contains(first, first + count), "only free blocks are allocated");
-        self.free.remove(first, first + count);
+        let taken = self.free.set(first..first + count, false);
+        assert_eq!(taken, count, "only free blocks are allocated");
         self.cursor = first + count;
     }
 
@@ -169,19 +175,33 @@ impl Allocator {
                 self.quarantine.push_front((freed_by, first, count));
                 continue;
             }
-            assert!(!self.free.intersects(first, first + count), "block {first} is freed twice");
-            self.free.insert(first, first + count);
-            self.long_runs.note_freed(&self.free, first, count);
+            self.make_free(first, count);
             self.quarantined -= count;
             freed.push((first, count));
         }
         freed
     }
 
-    /// The first free blocks of `first..end`.
-    pub fn free_within(&self, first: u64, end: u64) -> Option<(u64, u64)> {
-        let (from, to) = self.free.next_from(first)?;
-        (from < end).then_some((from, to.min(end)))
+    fn make_free(&mut self, first: u64, count: u64) {
+        let freed = self.free.set(first..first + count, true);
+        assert_eq!(freed, count, "block {first} is freed twice");
+        self.long_runs.note_freed(&self.free, first, count);
+    }
+
+    pub fn free_map(&self) -> &FreeMap {
+        &self.free
+    }
+
+    /// The blocks that are not free although no object maps them, as (first, count).
+    pub fn set_aside(&self) -> impl Iterator<Item = (u64, u64)> {
+        let others = self.lent.iter().chain(self.spilled.iter());
+        let quarantined = self.quarantine.iter().map(|&(_, first, count)| (first, count));
+        quarantined.chain(others.map(|(first, end)| (first, end - first)))
+    }
+
+    /// The first free blocks of `first..end`, and at most `enough` of them.
+    pub fn free_within(&self, first: u64, end: u64, enough: u64) -> Option<(u64, u64)> {
+        self.free.next_run(first..end, enough).map(|(from, to)| (from, to.min(end)))
     }
 
     /// Whether so many blocks can be spared for a while: whoever was promised space must find it.
@@ -203,9 +223,9 @@ impl Allocator {
 
     /// Takes blocks that the index had before the mount. Returns false if they are not all free.
     pub fn adopt_spilled(&mut self, first: u64, count: u64) -> bool {
-        let is_free = self.free.contains(first, first + count);
+        let is_free = self.free.contains(first, count);
         if is_free {
-            self.free.remove(first, first + count);
+            self.free.set(first..first + count, false);
             self.spilled.insert(first, first + count);
         }
         is_free
@@ -218,25 +238,23 @@ impl Allocator {
             "the index returns only its own blocks"
         );
         self.spilled.remove(first, first + count);
-        self.free.insert(first, first + count);
-        self.long_runs.note_freed(&self.free, first, count);
+        self.make_free(first, count);
     }
 
     /// Withholds free blocks until they are given back.
     pub fn lend(&mut self, first: u64, count: u64) {
-        assert!(self.free.contains(first, first + count), "only free blocks are lent");
+        assert!(self.free.contains(first, count), "only free blocks are lent");
         if !mutant!(DiscardedInUse) {
-            self.free.remove(first, first + count);
-            self.lent += count;
+            self.free.set(first..first + count, false);
+            self.lent.insert(first, first + count);
         }
     }
 
     /// Makes blocks that `lend` withheld free again.
     pub fn give_back(&mut self, first: u64, count: u64) {
         if !mutant!(DiscardedInUse) {
-            self.free.insert(first, first + count);
-            self.long_runs.note_freed(&self.free, first, count);
-            self.lent -= count;
+            self.make_free(first, count);
+            self.lent.remove(first, first + count);
         }
     }
 }
@@ -247,8 +265,8 @@ mod tests {
     use nacre_types::Rng;
 
     fn allocator(blocks: u64) -> Allocator {
-        let mut free = RangeSet::new();
-        free.insert(100, 100 + blocks);
+        let mut free = FreeMap::used(100 + blocks);
+        free.set(100..100 + blocks, true);
         Allocator::new(free, blocks)
     }
 
@@ -269,9 +287,9 @@ mod tests {
 
     #[test]
     fn the_longest_runs_are_found_among_any_number_of_holes() {
-        let mut free = RangeSet::new();
-        (0..20_000).for_each(|n| free.insert(100 + 10 * n, 102 + 10 * n));
-        free.insert(150_003, 150_300);
+        let mut free = FreeMap::used(200_100);
+        (0..20_000).for_each(|n| _ = free.set(100 + 10 * n..102 + 10 * n, true));
+        free.set(150_003..150_300, true);
         let mut a = Allocator::new(free, 200_000);
         assert_eq!(a.many(256), Some(vec![(150_000 + 3, 256)]));
         assert_eq!(a.run(256), None);

@@ -8,13 +8,14 @@
 use crate::index::cache::Object;
 use crate::index::keys;
 use crate::index::onode::Onode;
+use crate::index::overlay::push_run;
 use crate::index::references::{CHUNK_BLOCKS, References};
-use crate::index::shard::{SHARD_BLOCKS, Shard};
+use crate::index::shard::SHARD_BLOCKS;
 use crate::store::Store;
 use crate::{Kv, StoreError, meta_of};
 use bytes::Bytes;
 use nacre_types::checksum::BLOCK_U64;
-use nacre_types::{ObjectId, mutant};
+use nacre_types::{Feature, ObjectId, mutant};
 use nacre_wire::Transaction;
 use nacre_wire::transaction::{Op, Pair};
 use std::collections::BTreeMap;
@@ -56,8 +57,9 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
-    /// Encodes the reference counts a transaction has changed.
+    /// Encodes the reference counts and sums of usage that a transaction has changed.
     pub(crate) fn finish(&mut self, change: Change) {
+        self.put_changed_sums();
         for (chunk, references) in change.references {
             self.overlay.top().put(keys::references(chunk), references.encode());
             self.references.put(chunk, references);
@@ -218,22 +220,14 @@ impl<K: Kv> Store<K> {
 
     /// Encodes what has changed into the gathering layer and gives the object back to the cache.
     pub(crate) fn close(&mut self, id: &ObjectId, mut object: Box<Object>) {
-        let layer = self.overlay.top();
+        self.put_shards(&mut object);
         if std::mem::take(&mut object.dirty) {
-            layer.put(keys::onode(id), object.onode.as_ref().map(Onode::store));
+            self.overlay.top().put(keys::onode(id), object.onode.as_ref().map(Onode::store));
         }
-        if let Some(onode) = &object.onode {
-            for index in std::mem::take(&mut object.dirty_shards) {
-                let shard = &object.shards[&index];
-                let value = (!shard.is_empty()).then(|| shard.encode());
-                layer.put(keys::shard(onode.number, index), value);
-            }
-        }
-        object.dirty_shards.clear();
         self.cache.put(id, object);
     }
 
-    fn number(&mut self) -> u64 {
+    pub(crate) fn number(&mut self) -> u64 {
         self.next_number += 1;
         self.next_number - 1
     }
@@ -246,51 +240,16 @@ impl<K: Kv> Store<K> {
         }
     }
 
-    /// A shard of an existing object, empty if there is none.
-    pub(crate) fn shard<'a>(
-        &self,
-        object: &'a mut Object,
-        index: u32,
-    ) -> Result<&'a mut Shard, StoreError> {
-        let number = object.onode.as_ref().map_or(0, |o| o.number);
-        match object.shards.entry(index) {
-            Entry::Occupied(shard) => Ok(shard.into_mut()),
-            Entry::Vacant(vacant) => {
-                let shard = match self.overlay.get(&self.kv, &keys::shard(number, index))? {
-                    None => Shard::new(),
-                    Some(value) => Shard::decode(value).ok_or_else(|| {
-                        StoreError::Corrupt(format!(
-                            "shard {index} of object {number} does not decode"
-                        ))
-                    })?,
-                };
-                Ok(vacant.insert(shard))
-            }
-        }
-    }
-
     fn remove(
         &mut self,
         change: &mut Change,
         id: &ObjectId,
         object: &mut Object,
     ) -> Result<(), StoreError> {
-        let Some(Onode { number, size, .. }) = object.onode else { return Ok(()) };
-        for index in 0..shard_count(size) {
-            let shard = self.shard(object, index)?.clone();
-            for at in 0..SHARD_BLOCKS {
-                if shard.blocks[at] != 0 {
-                    self.release(change, shard.blocks[at], shard.is_shared(at))?;
-                }
-            }
-            if !shard.is_empty() {
-                self.overlay.top().put(keys::shard(number, index), None);
-            }
+        if object.onode.is_none() {
+            return Ok(());
         }
-        // Shards that this transaction emptied before are still in the index.
-        for &index in &object.dirty_shards {
-            self.overlay.top().put(keys::shard(number, index), None);
-        }
+        self.drop_shards(change, object)?;
         self.omap_clear(object)?;
         self.block_usage.removed(id, std::mem::take(&mut change.blocks));
         *object = Object { dirty: true, ..Object::default() };
@@ -346,32 +305,14 @@ impl<K: Kv> Store<K> {
         target: &mut Object,
     ) -> Result<(), StoreError> {
         let Some(from) = source.onode.clone() else { return Ok(()) };
+        let (number, generations) = (self.number(), Vec::new());
         target.onode =
-            Some(Onode { number: self.number(), omap: 0, omap_bytes: None, ..from.clone() });
+            Some(Onode { number, omap: 0, omap_bytes: None, family: 0, generations, ..from });
         target.dirty = true;
-        for index in 0..shard_count(from.size) {
-            let shard = self.shard(source, index)?;
-            if shard.is_empty() {
-                continue;
-            }
-            let mapped = (0..SHARD_BLOCKS).filter(|&at| shard.blocks[at] != 0);
-            let shared = mapped.clone().fold(0_u64, |bits, at| bits | 1 << at);
-            let blocks: Vec<u64> = mapped.map(|at| shard.blocks[at]).collect();
-            if shard.shared != shared {
-                shard.shared = shared;
-                source.dirty_shards.insert(index);
-            }
-            target.shards.insert(index, source.shards[&index].clone());
-            target.dirty_shards.insert(index);
-            for block in blocks.into_iter().filter(|_| !mutant!(CloneUncounted)) {
-                let extra = self.extra(change, block)?;
-                let more = extra.checked_add(1);
-                *extra = more.ok_or_else(|| {
-                    StoreError::Corrupt(format!("block {block} has 2^32 references"))
-                })?;
-            }
+        match self.superblock.level().has(Feature::SharedShards) {
+            true => self.share_shards(source, target),
+            false => self.copy_shards(change, source, target),
         }
-        Ok(())
     }
 
     /// The count of a block's extra references, to be changed.
@@ -425,11 +366,7 @@ impl<K: Kv> Store<K> {
             }
         }
         change.blocks -= 1;
-        let freed = &mut self.overlay.top().freed;
-        match freed.last_mut() {
-            Some((first, count)) if *first + *count == block => *count += 1,
-            _ => freed.push((block, 1)),
-        }
+        push_run(&mut self.overlay.top().freed, block, 1);
         Ok(())
     }
 }

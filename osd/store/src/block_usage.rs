@@ -1,8 +1,8 @@
 //! How many disk blocks the objects of each PG occupy. A shared block counts once.
 //!
 //! Blocks are charged when they are allocated or freed. Objects that share blocks have the same
-//! hash, so it does not matter which of them is charged. The sums are kept in memory, and rebuilt
-//! at mount.
+//! hash, so it does not matter which of them is charged. The sums are kept in memory.
+//! `space.rs` stores them, or rebuilds them at mount.
 
 use crate::omap_usage::{slice_of, slices_of};
 use nacre_types::checksum::BLOCK_U64;
@@ -12,9 +12,12 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(crate) struct BlockUsage {
     /// By slice of the key space.
-    blocks: BTreeMap<u64, i64>,
+    pub blocks: BTreeMap<u64, i64>,
     /// Temporary objects that recovery has cloned from another slice, which is charged for them.
-    guests: BTreeMap<ObjectId, u64>,
+    pub guests: BTreeMap<ObjectId, u64>,
+    /// The slices and guests that the transaction under way has changed.
+    pub changed: Vec<u64>,
+    pub changed_guests: Vec<ObjectId>,
 }
 
 impl BlockUsage {
@@ -33,19 +36,22 @@ impl BlockUsage {
     /// A change of the object has allocated `blocks` more than it has freed.
     pub fn charge(&mut self, id: &ObjectId, blocks: i64) {
         if blocks != 0 {
-            self.add(self.account(id), blocks);
+            let slice = self.account(id);
+            self.add(slice, blocks);
+            self.changed.push(slice);
         }
     }
 
     pub fn removed(&mut self, id: &ObjectId, blocks: i64) {
         self.charge(id, blocks);
-        self.guests.remove(id);
+        self.changed_guests.extend(self.guests.remove_entry(id).map(|(id, _)| id));
     }
 
     pub fn cloned(&mut self, from: &ObjectId, to: &ObjectId) {
         let account = self.account(from);
         if account != self.account(to) {
             self.guests.insert(to.clone(), account);
+            self.changed_guests.push(to.clone());
         }
     }
 

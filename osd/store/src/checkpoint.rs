@@ -45,6 +45,7 @@ impl<K: Kv> Store<K> {
             return;
         }
         self.serve_spill();
+        self.keep_space();
         self.start_merges();
         if self.deferred.is_writing() {
             return;

@@ -61,6 +61,7 @@ impl<K: Kv> Store<K> {
                 "a transaction needs {bytes} bytes of journal and there are {ring}; format the OSD with a larger journal"
             )));
         }
+        self.log_space();
         if self.overlay.layers.len() == 1 {
             self.overlay.push_layer();
         }

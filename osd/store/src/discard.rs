@@ -45,7 +45,7 @@ impl Discards {
     fn next(&mut self, allocator: &Allocator) -> Option<(u64, u64)> {
         let most = (DISCARD_BYTES_MAX / BLOCK_U64 / self.granule).max(1) * self.granule;
         while let Some((start, end)) = self.waiting.next_from(0) {
-            let Some((from, to)) = allocator.free_within(start, end) else {
+            let Some((from, to)) = allocator.free_within(start, end, most + self.granule) else {
                 self.waiting.remove(start, end);
                 continue;
             };
@@ -111,8 +111,8 @@ mod tests {
     use super::*;
 
     fn allocator() -> Allocator {
-        let mut free = RangeSet::new();
-        free.insert(0, 100_000);
+        let mut free = crate::allocator::FreeMap::used(100_000);
+        free.set(0..100_000, true);
         Allocator::new(free, 100_000)
     }
 

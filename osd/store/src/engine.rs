@@ -126,8 +126,8 @@ impl<K: Kv> ObjectStore for Store<K> {
         offset: u64,
         length: u64,
     ) -> Result<Vec<(u64, u64)>, StoreError> {
-        let (number, size) = self.with_onode(object, (0, 0), |onode| (onode.number, onode.size))?;
-        let end = offset.saturating_add(length).min(size);
+        let onode = self.with_onode(object, Onode::default(), Onode::clone)?;
+        let end = offset.saturating_add(length).min(onode.size);
         let mut found: Vec<(u64, u64)> = Vec::new();
         let mut at = offset;
         while at < end {
@@ -144,14 +144,8 @@ impl<K: Kv> ObjectStore for Store<K> {
                     }
                 }
             };
-            match self.cache.peek(object).and_then(|o| o.shards.get(&index)) {
-                Some(shard) => add(shard),
-                None => {
-                    if let Some(value) = self.overlay.get(&self.kv, &keys::shard(number, index))? {
-                        let what = || format!("shard {index} of {object} does not decode");
-                        add(&*Shard::decode(value).ok_or_else(|| StoreError::Corrupt(what()))?);
-                    }
-                }
+            if let Some(shard) = self.shard_copy(object, &onode, index)? {
+                add(&shard);
             }
             at = start + SHARD_BLOCKS as u64 * BLOCK_U64;
         }

@@ -3,11 +3,14 @@
 //!
 //! Offline. Replays the journal first, as a mount would: what is in it is part of the store.
 
-use crate::index::keys;
+mod space;
+
+use crate::index::keys::{self, ShardKey};
 use crate::index::onode::Onode;
 use crate::index::references::{CHUNK_BLOCKS, References};
 use crate::index::shard::{SHARD_BLOCKS, Shard};
 use crate::mount::{read_identity, recover};
+use crate::shards::decode_users;
 use crate::{DiskSync, Kv, KvError, OpenError, superblock};
 use bytes::Bytes;
 use nacre_types::ObjectId;
@@ -55,7 +58,7 @@ pub struct FsckReport {
     pub objects: u64,
     /// Distinct disk blocks in use.
     pub blocks_used: u64,
-    /// Of those, blocks with more than one owner.
+    /// Of those, blocks that more than one shard maps.
     pub blocks_shared: u64,
     /// Blocks whose last write still lies over them as patches.
     pub blocks_patched: u64,
@@ -97,6 +100,7 @@ struct Owner {
     size: u64,
     blocks: u64,
     found: u64,
+    has_family: bool,
 }
 
 /// How many owners each disk block has: a bit for a block, and a number for those that have
@@ -141,6 +145,8 @@ struct Check {
     report: FsckReport,
     dropped: u64,
     owners: BTreeMap<u64, Owner>,
+    /// The numbers of the objects that use each shard of a family.
+    users: BTreeMap<ShardKey, Vec<u64>>,
     omaps: BTreeMap<u64, String>,
     blocks: Owners,
     reserved: std::ops::Range<u64>,
@@ -169,17 +175,18 @@ impl Check {
         self.reserved = read_identity(kv, &superblock).map_err(FsckError::Open)?.reserved();
         self.onodes(kv)?;
         self.reference_counts(kv)?;
+        self.user_counts(kv)?;
         let first = superblock.data_offset / BLOCK_U64;
         let mut shards = Vec::new();
         let bytes =
             |shard: &Shard| shard.blocks.iter().filter(|&&b| b != 0).count() as u64 * BLOCK_U64;
         let (mut done, mut total) = (0, 0);
         kv.scan(keys::SHARDS.0, keys::SHARDS.1, &mut |key, value| {
-            match (keys::parse_shard(key), Shard::decode(Bytes::copy_from_slice(value))) {
-                (Some((number, index)), Some(shard)) => {
-                    self.shard(number, index, &shard, first..first + superblock.data_blocks);
+            match (ShardKey::parse(key), Shard::decode(Bytes::copy_from_slice(value))) {
+                (Some(key), Some(shard)) => {
+                    self.shard(key, &shard, first..first + superblock.data_blocks);
                     if deep || shard.shared != 0 || !shard.is_empty() {
-                        shards.push((number, index));
+                        shards.push(key);
                         total += bytes(&shard);
                     }
                 }
@@ -188,19 +195,20 @@ impl Check {
             true
         })?;
         self.compare_counts();
-        for (number, index) in shards {
-            if let Some(value) = kv.get(&keys::shard(number, index))?
+        for key in shards {
+            if let Some(value) = kv.get(&key.shard())?
                 && let Some(shard) = Shard::decode(value)
             {
-                self.marks(number, index, &shard);
+                self.marks(key, &shard);
                 if deep {
-                    self.checksums(disk, number, index, &shard);
+                    self.checksums(disk, key, &shard);
                 }
                 done += bytes(&shard);
                 progress(done, total);
             }
         }
         self.pairs(kv)?;
+        space::check(kv, &superblock, &self.reserved)?.into_iter().for_each(|e| self.error(e));
         Ok(())
     }
 
@@ -216,8 +224,11 @@ impl Check {
             if onode.omap != 0 {
                 self.omaps.insert(onode.omap, name.clone());
             }
-            let owner =
-                Owner { name: name.clone(), size: onode.size, blocks: onode.blocks, found: 0 };
+            for key in (0..onode.generations.len() as u32).filter_map(|at| onode.shard_key(at)) {
+                self.users.entry(key).or_default().push(onode.number);
+            }
+            let (size, blocks, has_family) = (onode.size, onode.blocks, onode.family != 0);
+            let owner = Owner { name: name.clone(), size, blocks, found: 0, has_family };
             if let Some(other) = self.owners.insert(onode.number, owner) {
                 self.error(FsckError::DuplicateNumber { object: name, other: other.name });
             }
@@ -237,15 +248,57 @@ impl Check {
         Ok(())
     }
 
-    fn shard(&mut self, number: u64, index: u32, shard: &Shard, data: std::ops::Range<u64>) {
-        let Some(owner) = self.owners.get_mut(&number) else {
-            return self.error(FsckError::Orphan { what: "extent map shard", number });
+    fn user_counts<K: Kv>(&mut self, kv: &K) -> Result<(), FsckError> {
+        let mut counted = BTreeMap::new();
+        kv.scan(keys::USERS.0, keys::USERS.1, &mut |key, value| {
+            match (ShardKey::parse(key), decode_users(Bytes::copy_from_slice(value))) {
+                (Some(key), Some(others)) => drop(counted.insert(key, 1 + others)),
+                _ => self.error(FsckError::Undecodable { key: key.to_vec() }),
+            }
+            true
+        })?;
+
+        let keys: BTreeSet<ShardKey> = counted.keys().chain(self.users.keys()).copied().collect();
+        for key in keys {
+            let found = self.users.get(&key).map_or(0, Vec::len) as u64;
+            let expected = counted.get(&key).copied().unwrap_or(1);
+            if found != expected {
+                self.error(
+                    KvError(format!("{key} has {found} users, its count says {expected}")).into(),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// The numbers of the objects that use a shard.
+    fn users_of(&self, key: ShardKey) -> Vec<u64> {
+        match self.owners.get(&key.number) {
+            Some(owner) if !owner.has_family && key.generation == ShardKey::FIRST => {
+                vec![key.number]
+            }
+            _ => self.users.get(&key).cloned().unwrap_or_default(),
+        }
+    }
+
+    fn first_user(&self, key: ShardKey) -> Option<String> {
+        Some(self.owners.get(self.users_of(key).first()?)?.name.clone())
+    }
+
+    fn shard(&mut self, key: ShardKey, shard: &Shard, data: std::ops::Range<u64>) {
+        let Some(object) = self.first_user(key) else {
+            return self.error(FsckError::Orphan { what: "extent map shard", number: key.number });
         };
-        let (object, size) = (owner.name.clone(), owner.size);
+        let mut size = u64::MAX;
+        for number in self.users_of(key) {
+            if let Some(owner) = self.owners.get_mut(&number) {
+                owner.found += u64::from(shard.mapped().count_ones());
+                size = size.min(owner.size);
+            }
+        }
         let mut errors = Vec::new();
         for (at, &disk_block) in shard.blocks.iter().enumerate().filter(|(_, b)| **b != 0) {
-            let block = logical(index, at);
-            owner.found += 1;
+            let block = logical(key.index, at);
             if !data.contains(&disk_block) || self.reserved.contains(&disk_block) {
                 errors.push(FsckError::OutOfRange { object: object.clone(), block, disk_block });
             }
@@ -286,11 +339,11 @@ impl Check {
         errors.into_iter().for_each(|e| self.error(e));
     }
 
-    fn marks(&mut self, number: u64, index: u32, shard: &Shard) {
-        let Some(owner) = self.owners.get(&number) else { return };
-        let object = owner.name.clone();
+    fn marks(&mut self, key: ShardKey, shard: &Shard) {
+        let Some(object) = self.first_user(key) else { return };
+        let (index, users) = (key.index, self.users_of(key).len() as u64);
         for at in 0..SHARD_BLOCKS {
-            let owners = self.blocks.of(shard.blocks[at]);
+            let owners = self.blocks.of(shard.blocks[at]).max(users);
             if shard.blocks[at] != 0 && owners > 1 && !shard.is_shared(at) {
                 self.error(FsckError::NotMarkedShared {
                     object: object.clone(),
@@ -300,9 +353,9 @@ impl Check {
         }
     }
 
-    fn checksums(&mut self, disk: &mut dyn DiskSync, number: u64, index: u32, shard: &Shard) {
-        let Some(owner) = self.owners.get(&number) else { return };
-        let object = owner.name.clone();
+    fn checksums(&mut self, disk: &mut dyn DiskSync, key: ShardKey, shard: &Shard) {
+        let Some(object) = self.first_user(key) else { return };
+        let index = key.index;
         for at in (0..SHARD_BLOCKS).filter(|&at| shard.blocks[at] != 0) {
             let (disk_block, block) = (shard.blocks[at], logical(index, at));
             let reason = match disk.read_at(disk_block * BLOCK_U64, BLOCK) {

@@ -1,6 +1,6 @@
 //! Extends a store over a device that has become larger.
 //!
-//! Free space is not stored, so only the superblock changes. A region that the store must skip is
+//! Only the superblock changes, and the mount frees what is new. A region that the store must skip is
 //! durable in the index before a superblock includes it.
 
 use crate::index::keys;

@@ -62,6 +62,9 @@ impl<K: Kv> Store<K> {
             self.write_superblock(copy + 1);
         } else if self.raising.take() != Some(self.superblock.generation) {
             self.write_superblock(0);
+        } else {
+            // The level may allow new formats, to which the store converts in the background.
+            self.maintain();
         }
     }
 }

@@ -5,30 +5,26 @@
 //! count again.
 
 use crate::allocator::Allocator;
-use crate::block_usage::BlockUsage;
 use crate::checkpoint::CheckpointState;
 use crate::deferred::Deferred;
 use crate::discard::Discards;
 use crate::index::cache::Cache;
 use crate::index::keys;
-use crate::index::onode::Onode;
 use crate::index::overlay::Overlay;
 use crate::index::references::ReferenceCache;
-use crate::index::shard::{SHARD_BLOCKS, Shard};
 use crate::index::state::{self, Applied, Checkpointed, Identity};
 use crate::io::Io;
 use crate::journal::record::Record;
 use crate::journal::replay::{Found, Walk};
 use crate::journal::ring::Ring;
 use crate::merge::Merges;
-use crate::omap_usage::OmapUsage;
 use crate::read::Reads;
 use crate::store::{Journal, ReplayReport, Store, StoreConfig};
-use crate::{DiskError, DiskSync, Kv, KvOp, OpenError, StoreStats, Superblock, superblock};
+use crate::{DiskError, DiskSync, Kv, KvOp, OpenError, StoreStats, Superblock, space, superblock};
 use bytes::Bytes;
 use nacre_types::checksum::{BLOCK, BLOCK_U64};
-use nacre_types::{ObjectId, RangeSet, mutant};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use nacre_types::mutant;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Replayed data gathers up to here before it is written in place.
 const REPLAY_BYTES_MAX: usize = 64 << 20;
@@ -49,14 +45,14 @@ impl<K: Kv> Store<K> {
         let replayed = recover(disk, &mut kv, &superblock)?;
         let applied: Applied = read_state(&kv, keys::APPLIED, "applied position")?;
         let checkpointed: Checkpointed = read_state(&kv, keys::CHECKPOINTED, "checkpoint")?;
-        let space = scan_space(&kv, &superblock)?;
-        let mut block_usage = BlockUsage::default();
-        let omap_usage = OmapUsage::load(&mut kv, superblock.level(), |slice, onode| {
-            let repeated = space.repeated.get(&onode.number).copied().unwrap_or(0);
-            block_usage.add(slice, onode.blocks.saturating_sub(repeated) as i64);
-        })?;
+        let reserved = read_identity(&kv, &superblock)?.reserved();
+        let (stored, space_defect) = match space::load(&kv, &superblock, &reserved) {
+            Ok(stored) => (stored, None),
+            Err(defect) => (None, Some(defect.0)),
+        };
+        let space = stored.map_or_else(|| space::scan(&mut kv, &superblock, &reserved), Ok)?;
         let mut merges = Merges::default();
-        for (id, number, block) in patched_blocks(&kv, &space.patched)? {
+        for (id, number, block) in space.patched {
             merges.add(&id, number, block);
         }
         let granularity = disk.discard_granularity().filter(|_| config.discard);
@@ -78,8 +74,10 @@ impl<K: Kv> Store<K> {
             cache: Cache::new(config.cache_objects, config.cache_shards),
             references: ReferenceCache::new(config.cache_references),
             allocator: Allocator::new(space.free, space.total),
-            omap_usage,
-            block_usage,
+            omap_usage: space.omaps,
+            block_usage: space.blocks,
+            keeper: space.keeper,
+            space_defect,
             deferred: Deferred::default(),
             checkpoint: CheckpointState::Idle,
             reclaiming: false,
@@ -267,129 +265,5 @@ impl<K: Kv> Replay<'_, K> {
             disk.write_at(block * BLOCK_U64, &bytes)?;
         }
         Ok(())
-    }
-}
-
-struct Space {
-    free: RangeSet,
-    /// Blocks for data, used or free.
-    total: u64,
-    /// (object number, block) of patched blocks.
-    patched: BTreeSet<(u64, u64)>,
-    /// By object number, the blocks that an object with a lower number maps too.
-    repeated: BTreeMap<u64, u64>,
-}
-
-/// What the extent maps leave free.
-fn scan_space<K: Kv>(kv: &K, superblock: &Superblock) -> Result<Space, OpenError> {
-    let first = superblock.data_offset / BLOCK_U64;
-    let reserved = read_identity(kv, superblock)?.reserved();
-    let mut used = vec![0_u64; superblock.data_blocks.div_ceil(64) as usize];
-    let mut patched = BTreeSet::new();
-    let mut repeated: BTreeMap<u64, u64> = BTreeMap::new();
-    let mut bad = None;
-    kv.scan(keys::SHARDS.0, keys::SHARDS.1, &mut |key, value| {
-        let shard = Shard::decode(Bytes::copy_from_slice(value));
-        let (Some((number, index)), Some(shard)) = (keys::parse_shard(key), shard) else {
-            bad = Some(format!("shard {key:02x?} does not decode"));
-            return false;
-        };
-        let mut seen = 0;
-        for &block in shard.blocks.iter().filter(|&&b| b != 0) {
-            let at = block.wrapping_sub(first);
-            if at >= superblock.data_blocks || reserved.contains(&block) {
-                bad = Some(format!(
-                    "shard {index} of object {number} maps block {block}, outside the data"
-                ));
-                return false;
-            }
-            seen += used[(at / 64) as usize] >> (at % 64) & 1;
-            used[(at / 64) as usize] |= 1 << (at % 64);
-        }
-        if seen > 0 {
-            *repeated.entry(number).or_default() += seen;
-        }
-        let blocks = shard.patches.iter().map(|p| u64::from(p.block));
-        patched.extend(blocks.map(|at| (number, u64::from(index) * SHARD_BLOCKS as u64 + at)));
-        true
-    })?;
-    if let Some(what) = bad {
-        return Err(OpenError::IndexCorrupt(what));
-    }
-    let mut free = free_ranges(&used, first, superblock.data_blocks);
-    let used = superblock.data_blocks - free.total();
-    if !reserved.is_empty() {
-        free.remove(reserved.start, reserved.end);
-    }
-    Ok(Space { total: used + free.total(), free, patched, repeated })
-}
-
-/// The zero bits of a map of `count` blocks from `first` on.
-fn free_ranges(used: &[u64], first: u64, count: u64) -> RangeSet {
-    let mut free = RangeSet::new();
-    let mut start = None;
-    let mut at = 0;
-    while at <= count {
-        let word = used.get((at / 64) as usize).copied().unwrap_or(u64::MAX);
-        let uniform = at % 64 == 0 && at + 64 <= count && (word == 0 || word == u64::MAX);
-        let taken = at == count || word >> (at % 64) & 1 == 1;
-        match (taken, start) {
-            (false, None) => start = Some(at),
-            (true, Some(from)) => {
-                free.insert(first + from, first + at);
-                start = None;
-            }
-            _ => {}
-        }
-        at += if uniform { 64 } else { 1 };
-    }
-    free
-}
-
-/// Finds the names of the objects that have patched blocks.
-fn patched_blocks<K: Kv>(
-    kv: &K,
-    patched: &BTreeSet<(u64, u64)>,
-) -> Result<Vec<(ObjectId, u64, u64)>, OpenError> {
-    let mut found = Vec::new();
-    if patched.is_empty() {
-        return Ok(found);
-    }
-    kv.scan(keys::ONODES.0, keys::ONODES.1, &mut |key, value| {
-        if let (Some(id), Some(onode)) = (ObjectId::from_key(&key[1..]), Onode::load(value)) {
-            for &(number, block) in patched.range((onode.number, 0)..=(onode.number, u64::MAX)) {
-                found.push((id.clone(), number, block));
-            }
-        }
-        true
-    })?;
-    Ok(found)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use nacre_types::Rng;
-
-    #[test]
-    fn free_ranges_are_the_zero_bits() {
-        let mut rng = Rng::new(1);
-        for _ in 0..300 {
-            let count = 1 + rng.below(400);
-            let mut used = vec![0_u64; count.div_ceil(64) as usize];
-            for word in &mut used {
-                *word = match rng.below(3) {
-                    0 => 0,
-                    1 => u64::MAX,
-                    _ => rng.next_u64() & rng.next_u64(),
-                };
-            }
-            let free = free_ranges(&used, 1000, count);
-            for at in 0..count {
-                let zero = used[(at / 64) as usize] >> (at % 64) & 1 == 0;
-                assert_eq!(free.contains(1000 + at, 1001 + at), zero);
-            }
-            assert!(!free.intersects(1000 + count, u64::MAX));
-        }
     }
 }

@@ -1,8 +1,8 @@
 //! How many bytes the omaps of each PG have.
 //!
 //! From level 2, an onode records the bytes of its omap's keys and values. The sums are kept in
-//! memory, and rebuilt from the onodes at mount. An omap of level 1 is counted at its first change,
-//! or at the next mount.
+//! memory, and `space.rs` stores them or rebuilds them at mount. An omap of level 1 is counted at its
+//! first change, or at the next mount.
 
 use crate::index::cache::Object;
 use crate::index::keys;
@@ -14,7 +14,13 @@ use std::collections::BTreeMap;
 
 /// Bytes by pool and by the 16 bits of the hash that select among the most PGs a pool can have.
 #[derive(Debug, Default)]
-pub(crate) struct OmapUsage(BTreeMap<u64, u64>);
+pub(crate) struct OmapUsage {
+    pub bytes: BTreeMap<u64, u64>,
+    /// The slices that the transaction under way has changed.
+    pub changed: Vec<u64>,
+    /// An omap of level 1 may be missing from the sums, until a mount counts it.
+    pub is_partial: bool,
+}
 
 pub(crate) fn slice_of(object_key: &[u8]) -> u64 {
     object_key.first_chunk().map_or(0, |head| u64::from_be_bytes(*head) >> 16)
@@ -35,17 +41,18 @@ pub(crate) fn pair_bytes(key: &[u8], value: &[u8]) -> u64 {
 
 impl OmapUsage {
     /// Sums the onodes, after counting the omaps of level 1. `visit` gets each onode with its
-    /// slice, so that a mount scans them only once.
+    /// object's key, so that a mount scans them only once.
     pub fn load<K: Kv>(
         kv: &mut K,
         level: Level,
-        mut visit: impl FnMut(u64, &Onode),
+        mut visit: impl FnMut(&[u8], &Onode),
     ) -> Result<OmapUsage, KvError> {
         let (mut usage, mut uncounted) = (OmapUsage::default(), Vec::new());
         kv.scan(keys::ONODES.0, keys::ONODES.1, &mut |key, value| {
             // A damaged onode is reported by whoever uses its object.
             let Some(onode) = Onode::load(value) else { return true };
-            visit(slice_of(&key[1..]), &onode);
+            visit(&key[1..], &onode);
+            usage.is_partial |= onode.omap != 0 && !level.has(Feature::OmapUsage);
             if onode.omap != 0 && level.has(Feature::OmapUsage) {
                 match onode.omap_bytes {
                     Some(bytes) => usage.add(&key[1..], bytes),
@@ -73,29 +80,34 @@ impl OmapUsage {
     }
 
     fn add(&mut self, object_key: &[u8], bytes: u64) {
-        let sum = self.0.entry(slice_of(object_key)).or_default();
-        *sum = sum.saturating_add(bytes);
+        if bytes > 0 {
+            let sum = self.bytes.entry(slice_of(object_key)).or_default();
+            *sum = sum.saturating_add(bytes);
+        }
     }
 
     /// A transaction has begun to change the object.
     pub fn take(&mut self, id: &ObjectId, object: &Object) {
         let Some(bytes) = counted(object) else { return };
         let slice = slice_of(&id.key());
-        let left = self.0.remove(&slice).unwrap_or(0).saturating_sub(bytes);
+        self.changed.push(slice);
+        let left = self.bytes.remove(&slice).unwrap_or(0).saturating_sub(bytes);
         if left > 0 {
-            self.0.insert(slice, left);
+            self.bytes.insert(slice, left);
         }
     }
 
     /// The transaction has finished with the object.
     pub fn put_back(&mut self, id: &ObjectId, object: &Object) {
         if let Some(bytes) = counted(object) {
-            self.add(&id.key(), bytes);
+            let key = id.key();
+            self.add(&key, bytes);
+            self.changed.push(slice_of(&key));
         }
     }
 
     pub fn of(&self, pg: PgId, pg_num: u32) -> u64 {
-        let slices = self.0.range(slices_of(pg, pg_num));
+        let slices = self.bytes.range(slices_of(pg, pg_num));
         slices.fold(0, |sum, (_, &bytes)| sum.saturating_add(bytes))
     }
 }
@@ -124,6 +136,8 @@ impl<K: Kv> Store<K> {
             let kept = before.saturating_sub(bytes(old.as_deref()));
             onode.omap_bytes = Some(kept.saturating_add(bytes(value)));
             object.dirty = true;
+        } else {
+            self.omap_usage.is_partial = true;
         }
         // A copy: until a checkpoint it must not keep the frame that brought it.
         self.overlay.top().put(key, value.map(bytes::Bytes::copy_from_slice));

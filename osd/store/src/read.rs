@@ -134,6 +134,11 @@ impl<K: Kv> Store<K> {
                 true => Vec::new(),
                 false => shard.patches_of(at).cloned().collect(),
             };
+            // A mount that does not scan the extent maps knows nothing of older patches. A clone
+            // keeps its own, because a merge would give each clone a block of its own.
+            if !patches.is_empty() && id.snap.is_head() {
+                self.merges.add(id, object.onode.as_ref().map_or(0, |o| o.number), block);
+            }
             let source = if disk_block == 0 {
                 Source::Zeroes
             } else if let Some(bytes) = self.in_memory(disk_block) {

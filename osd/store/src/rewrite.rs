@@ -11,6 +11,8 @@
 
 use crate::apply::{Change, shard_count};
 use crate::index::cache::Object;
+use crate::index::keys::ShardKey;
+use crate::index::onode::Onode;
 use crate::index::shard::SHARD_BLOCKS;
 use crate::store::Store;
 use crate::write::locate;
@@ -19,6 +21,7 @@ use bytes::BytesMut;
 use nacre_types::checksum::{BLOCK, BLOCK_U64, crc32};
 use nacre_types::{ObjectId, SnapId, buggify, mutant, reached};
 use nacre_wire::{Data, Transaction};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// A window is 1 MiB, which a hard disk reads in about the time of one seek.
@@ -65,7 +68,8 @@ impl<K: Kv> Store<K> {
         id: &ObjectId,
         offset: u64,
     ) -> Result<Option<Range<u64>>, StoreError> {
-        let (number, size) = self.with_onode(id, (0, 0), |onode| (onode.number, onode.size))?;
+        let onode = self.with_onode(id, Onode::default(), Onode::clone)?;
+        let size = onode.size;
         let runs_max = if buggify(NEEDLESS) { 0 } else { RUNS_MAX };
         if size <= runs_max as u64 * BLOCK_U64 {
             return Ok(None);
@@ -76,7 +80,7 @@ impl<K: Kv> Store<K> {
             let first = window as u32 * WINDOW_SHARDS;
             let mut blocks = Vec::new();
             for index in first..(first + WINDOW_SHARDS).min(shard_count(size)) {
-                blocks.extend(self.shard_copy(id, number, index)?.iter().flat_map(|it| it.blocks));
+                blocks.extend(self.shard_copy(id, &onode, index)?.iter().flat_map(|it| it.blocks));
             }
             if runs(blocks) > runs_max {
                 return Ok(Some(window * window_bytes..size.min((window + 1) * window_bytes)));
@@ -163,6 +167,7 @@ impl<K: Kv> Store<K> {
         let mut change = Change::default();
         for (one, to) in moves.iter().zip(first..) {
             let (index, at) = locate(one.block);
+            // Only here does a shared shard change, in the cached copy of each of its users.
             for &user in &one.users {
                 let object = &mut family[user].1;
                 let shard = self.shard(object, index)?;
@@ -208,10 +213,30 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
+    /// The members that use each shard at a position. A shard with other users too is left out.
+    fn whole_groups(&self, family: &Family, index: u32) -> Result<Vec<Vec<usize>>, StoreError> {
+        let mut groups: BTreeMap<ShardKey, Vec<usize>> = BTreeMap::new();
+        for (member, (_, object)) in family.iter().enumerate() {
+            if let Some(key) = object.onode.as_ref().and_then(|onode| onode.shard_key(index)) {
+                groups.entry(key).or_default().push(member);
+            }
+        }
+
+        let mut whole = Vec::new();
+        for (key, members) in groups {
+            let has_family = family[members[0]].1.onode.as_ref().is_some_and(|it| it.family != 0);
+            if !has_family || members.len() as u64 == 1 + self.others(key)? {
+                whole.push(members);
+            }
+        }
+        Ok(whole)
+    }
+
     fn plan_moves(&self, rewrite: &Rewrite, family: &mut Family) -> Result<Vec<Move>, StoreError> {
         let (mut moves, mut before, mut after) = (Vec::new(), Vec::new(), Vec::new());
         // It only caches the reference counts, and is dropped.
         let mut counts = Change::default();
+        let (mut groups, mut groups_index) = (Vec::new(), None);
         for block in rewrite.blocks.clone() {
             let (index, at) = locate(block);
             let shard = self.shard(&mut family[0].1, index)?;
@@ -224,17 +249,25 @@ impl<K: Kv> Store<K> {
                 false => 1,
             };
 
-            let (mut users, mut is_patched) = (Vec::new(), false);
-            for (user, (_, object)) in family.iter_mut().enumerate() {
-                if users.len() < references && self.shard(object, index)?.blocks[at] == from {
-                    is_patched |= self.shard(object, index)?.patches_of(at).next().is_some();
-                    users.push(user);
+            if groups_index != Some(index) {
+                (groups, groups_index) = (self.whole_groups(family, index)?, Some(index));
+            }
+            let (mut users, mut shards, mut is_patched) = (Vec::new(), 0, false);
+            for group in &groups {
+                if shards == references {
+                    break;
+                }
+                let shard = self.shard(&mut family[group[0]].1, index)?;
+                if shard.blocks[at] == from {
+                    is_patched |= shard.patches_of(at).next().is_some();
+                    users.extend(group);
+                    shards += 1;
                 }
             }
 
             // A block stays if an object outside the family maps it too, or if a merge is to read it.
             before.push(from);
-            if (users.len() == references || mutant!(RewriteMissesUser)) && !is_patched {
+            if (shards == references || mutant!(RewriteMissesUser) && shards > 0) && !is_patched {
                 after.push(u64::MAX / 2 + moves.len() as u64);
                 moves.push(Move { block, from, crc, users });
             } else {

@@ -31,6 +31,7 @@ use crate::merge::Merges;
 use crate::omap_usage::OmapUsage;
 use crate::read::Reads;
 use crate::rewrite::Rewrite;
+use crate::space::Keeper;
 use crate::{DiskSync, Kv, StoreError, StoreEvent, StoreStats, Superblock};
 use bytes::Bytes;
 use nacre_types::checksum::BLOCK_U64;
@@ -171,6 +172,8 @@ pub struct Store<K> {
     pub(crate) allocator: Allocator,
     pub(crate) omap_usage: OmapUsage,
     pub(crate) block_usage: BlockUsage,
+    pub(crate) keeper: Keeper,
+    pub(crate) space_defect: Option<String>,
     pub(crate) deferred: Deferred,
     pub(crate) checkpoint: CheckpointState,
     /// A checkpoint was asked for, to free what waits for one.
@@ -200,6 +203,12 @@ impl<K: Kv> Store<K> {
     /// What mounting found to replay.
     pub fn replay_report(&self) -> &ReplayReport {
         &self.replayed
+    }
+
+    /// What was wrong with the stored map of free space, if the mount had to rebuild it.
+    #[doc(hidden)]
+    pub fn space_defect(&self) -> Option<&str> {
+        self.space_defect.as_deref()
     }
 
     /// The index, for whoever drives its flushes.

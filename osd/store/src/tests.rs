@@ -10,4 +10,6 @@ mod host;
 mod omap_usage;
 mod ordering;
 mod rewrites;
+mod shards;
 mod sharing;
+mod space;

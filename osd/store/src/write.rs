@@ -8,7 +8,7 @@
 
 use crate::apply::{Change, onode, shard_count};
 use crate::index::cache::Object;
-use crate::index::overlay::Direct;
+use crate::index::overlay::{Direct, push_run};
 use crate::index::shard::{Patch, SHARD_BLOCKS};
 use crate::io::Purpose;
 use crate::store::Store;
@@ -101,13 +101,15 @@ impl<K: Kv> Store<K> {
         change.payload_bytes += bytes.len();
         for (i, &crc) in crcs.iter().enumerate() {
             let (index, at) = locate(first + i as u64);
-            let shard = self.shard(object, index)?;
+            let shard = self.own_shard(change, object, index)?;
             let (old, flag) = (shard.blocks[at], shard.is_shared(at));
             let in_place = old != 0 && !self.is_shared(change, old, flag)?;
             let block =
                 if in_place { old } else { self.allocator.one().ok_or(StoreError::NoSpace)? };
-            self.shard(object, index)?.set(at, block, crc);
-            object.dirty_shards.insert(index);
+            shard.set(at, block, crc);
+            if !in_place {
+                push_run(&mut self.overlay.top().allocated, block, 1);
+            }
             self.replaced(change, object, if in_place { None } else { Some((old, flag)) })?;
             let bytes = bytes.slice(i * BLOCK..(i + 1) * BLOCK);
             self.overlay.top().payload.insert(block, (bytes, crc));
@@ -129,10 +131,9 @@ impl<K: Kv> Store<K> {
             let count = count as usize;
             for n in 0..count {
                 let (index, at) = locate(first + (i + n) as u64);
-                let shard = self.shard(object, index)?;
+                let shard = self.own_shard(change, object, index)?;
                 let (old, flag) = (shard.blocks[at], shard.is_shared(at));
                 shard.set(at, start + n as u64, crcs[i + n]);
-                object.dirty_shards.insert(index);
                 self.replaced(change, object, Some((old, flag)))?;
             }
             let part = bytes.slice(i * BLOCK..(i + count) * BLOCK);
@@ -145,6 +146,7 @@ impl<K: Kv> Store<K> {
     /// Writes fresh blocks beside the record that gathers.
     pub(crate) fn write_run(&mut self, first: u64, bytes: Bytes, crcs: Vec<u32>) {
         let layer = self.overlay.top();
+        push_run(&mut layer.allocated, first, crcs.len() as u64);
         layer.direct.insert(first, Direct { bytes: bytes.clone(), crcs });
         layer.direct_outstanding += 1;
         self.io.write(Purpose::Direct { seq: layer.seq }, first * BLOCK_U64, vec![bytes]);
@@ -188,9 +190,8 @@ impl<K: Kv> Store<K> {
         };
         let Some((mut content, mut good)) = known else {
             let bytes = Bytes::copy_from_slice(&bytes);
-            let shard = self.shard(object, index)?;
+            let shard = self.own_shard(change, object, index)?;
             shard.patches.push(Patch { block: at as u8, offset: within as u16, crc, bytes });
-            object.dirty_shards.insert(index);
             let number = object.onode.as_ref().map_or(0, |o| o.number);
             self.merges.add(id, number, block);
             return Ok(());
@@ -276,8 +277,7 @@ impl<K: Kv> Store<K> {
             if old == 0 {
                 // Already zeroes.
             } else if length == BLOCK {
-                shard.set(place, 0, 0);
-                object.dirty_shards.insert(index);
+                self.own_shard(change, object, index)?.set(place, 0, 0);
                 count_blocks(object, -1)?;
                 self.release(change, old, flag)?;
             } else {

@@ -410,7 +410,8 @@ fn options(bug: Mutant, seed: u64) -> Options {
             unit: 520,
             ..busy
         },
-        CloneNotMade | TrimTakesClone | CloneUncounted => {
+        CloneNotMade | TrimTakesClone | CloneUncounted | SharedShardChanged
+        | ShardUserUncounted | SpaceLogCutEarly => {
             Options { faults: faults("crash"), images: true, ..busy }
         }
         // A write has to come while the rewrite waits for the disk.

@@ -3,7 +3,7 @@
 //! Each segment has an upper bound on the runs that begin in it. Freeing raises the bound, and a search
 //! that fails there lowers it to the truth. Allocations therefore pay nothing, and 20 TB take 0.6 MB.
 
-use nacre_types::RangeSet;
+use super::FreeMap;
 
 /// A segment is 64 MiB.
 const SEGMENT_BLOCKS: u64 = 1 << 14;
@@ -19,18 +19,19 @@ pub(super) struct LongRuns {
 }
 
 impl LongRuns {
-    pub fn of(free: &RangeSet) -> LongRuns {
+    pub fn of(free: &FreeMap) -> LongRuns {
         let mut runs = LongRuns::default();
         free.iter().for_each(|(first, end)| runs.note_freed(free, first, end - first));
         runs
     }
 
     /// Notes blocks that `free` has just got.
-    pub fn note_freed(&mut self, free: &RangeSet, first: u64, count: u64) {
-        let Some((start, end)) = free.around(first) else { return };
-        self.longest = self.longest.max(end - start);
-        // The bounds before this are at their maximum already.
-        let start = start.max(first.saturating_sub(BOUND_MAX));
+    pub fn note_freed(&mut self, free: &FreeMap, first: u64, count: u64) {
+        // Further away, the bounds are at their maximum already.
+        let (start, end) =
+            (free.run_start(first, BOUND_MAX), free.run_end(first, count + BOUND_MAX));
+        let length = if end - start < BOUND_MAX { end - start } else { u64::MAX };
+        self.longest = self.longest.max(length);
 
         let last = (first + count - 1) / SEGMENT_BLOCKS;
         self.bounds.resize(self.bounds.len().max(last as usize + 1), 0);
@@ -47,7 +48,7 @@ impl LongRuns {
     }
 
     /// The first block of a free run of `count` blocks, from the segment of `cursor` on.
-    pub fn find(&mut self, free: &RangeSet, cursor: u64, count: u64) -> Option<u64> {
+    pub fn find(&mut self, free: &FreeMap, cursor: u64, count: u64) -> Option<u64> {
         let near = ((cursor / SEGMENT_BLOCKS) as usize).min(self.bounds.len());
         for segment in (near..self.bounds.len()).chain(0..near) {
             if u64::from(self.bounds[segment]) < count.min(BOUND_MAX) {
@@ -55,7 +56,7 @@ impl LongRuns {
             }
             let (mut at, mut longest) = (segment as u64 * SEGMENT_BLOCKS, 0);
             let segment_end = at + SEGMENT_BLOCKS;
-            while let Some((first, end)) = free.next_from(at).filter(|run| run.0 < segment_end) {
+            while let Some((first, end)) = free.next_run(at..segment_end, count) {
                 if end - first >= count {
                     return Some(first);
                 }

@@ -1,5 +1,6 @@
 //! What the index keeps per object, apart from its extent map's shards and its omap.
 
+use crate::index::keys::ShardKey;
 use bytes::Bytes;
 use nacre_wire::transaction::{OBJECT_BYTES_MAX, Pair};
 use prost::Message as _;
@@ -38,6 +39,13 @@ pub(crate) struct Onode {
     /// Bytes of the omap's keys and values. Absent without an omap, and for one of level 1.
     #[prost(uint64, optional, tag = "9")]
     pub omap_bytes: Option<u64>,
+    /// The number that names the shards of an object and of its clones, in place of `number`. Zero
+    /// for an object that has never shared a shard.
+    #[prost(uint64, tag = "10")]
+    pub family: u64,
+    /// In a family, the generation of each shard. It is zero or absent where there is none.
+    #[prost(uint64, repeated, tag = "11")]
+    pub generations: Vec<u64>,
 }
 
 impl Onode {
@@ -49,6 +57,26 @@ impl Onode {
     /// The onode's value for the index, which `load` reads.
     pub fn store(&self) -> Bytes {
         self.encode_to_vec().into()
+    }
+
+    /// The number in the keys of its shards.
+    pub fn shard_number(&self) -> u64 {
+        if self.family == 0 { self.number } else { self.family }
+    }
+
+    /// Where a shard is. `None` if it is known that there is none.
+    pub fn shard_key(&self, index: u32) -> Option<ShardKey> {
+        let generation = match self.family {
+            0 => ShardKey::FIRST,
+            _ => *self.generations.get(index as usize).filter(|&&generation| generation != 0)?,
+        };
+        Some(ShardKey { number: self.shard_number(), index, generation })
+    }
+
+    /// Names another shard for a position, or with zero none.
+    pub fn set_generation(&mut self, index: u32, generation: u64) {
+        self.generations.resize(self.generations.len().max(index as usize + 1), 0);
+        self.generations[index as usize] = generation;
     }
 
     /// The value of an xattr; `None` if the object has none of that name.

@@ -30,10 +30,20 @@ pub(crate) struct Layer {
     /// By first block.
     pub direct: BTreeMap<u64, Direct>,
     pub direct_outstanding: usize,
+    /// Blocks this record allocates: (first, count).
+    pub allocated: Vec<(u64, u64)>,
     /// Blocks this record frees: (first, count).
     pub freed: Vec<(u64, u64)>,
     pub tokens: Vec<u64>,
     pub transactions: u32,
+}
+
+/// Appends blocks to a list of (first, count) runs.
+pub(crate) fn push_run(runs: &mut Vec<(u64, u64)>, first: u64, count: u64) {
+    match runs.last_mut() {
+        Some(last) if last.0 + last.1 == first => last.1 += count,
+        _ => runs.push((first, count)),
+    }
 }
 
 impl Layer {
@@ -47,7 +57,10 @@ impl Layer {
         use nacre_types::checksum::BLOCK_U64;
         let crcs: usize = self.direct.values().map(|d| d.crcs.len()).sum();
         let ranges: usize = self.changes.ranges().iter().map(|r| r.0.len() + r.1.len() + 20).sum();
+        // The log of the free map gets a row as the record is launched.
+        let space_log = 32 + (self.allocated.len() + self.freed.len()) * 12;
         let head = 80
+            + space_log
             + self.changes.bytes()
             + self.payload.len() * 14
             + self.direct.len() * 20

@@ -64,6 +64,11 @@ impl Shard {
         self.blocks.iter().all(|&b| b == 0)
     }
 
+    /// One bit for each position that is not a hole.
+    pub fn mapped(&self) -> u64 {
+        self.blocks.iter().rev().fold(0, |bits, &block| bits << 1 | u64::from(block != 0))
+    }
+
     /// Whether the block at position `at` may have other owners: the reference counts know.
     pub fn is_shared(&self, at: usize) -> bool {
         self.shared >> at & 1 == 1

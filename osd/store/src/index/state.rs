@@ -47,6 +47,16 @@ pub(crate) struct Checkpointed {
     pub incarnation: u64,
 }
 
+/// Says that the index has the free space and the sums of usage.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub(crate) struct SpaceMarker {
+    /// The end of the data area when the segments were last written.
+    #[prost(uint64, tag = "1")]
+    pub end_block: u64,
+    #[prost(uint64, tag = "2")]
+    pub segment_blocks: u64,
+}
+
 /// Decodes any of the above.
 pub(crate) fn decode<M: prost::Message + Default>(bytes: &[u8]) -> Option<M> {
     M::decode(bytes).ok()

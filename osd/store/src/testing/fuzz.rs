@@ -1,6 +1,7 @@
 //! What fuzzers reach of the formats that only this crate knows. Each function takes any bytes and
 //! asserts that what decodes encodes to bytes that decode to the same.
 
+use crate::allocator::Segment;
 use crate::index::onode::Onode;
 use crate::index::references::References;
 use crate::index::shard::Shard;
@@ -68,8 +69,8 @@ pub fn index_value(key: &[u8], value: &[u8]) {
             }
         }
         Some(b'S') => {
-            if let Some((number, index)) = keys::parse_shard(key) {
-                assert_eq!(keys::shard(number, index), key);
+            if let Some(parsed) = keys::ShardKey::parse(key) {
+                assert_eq!(parsed.shard(), key);
             }
             let Some(shard) = Shard::decode(bytes) else { return };
             assert_eq!(Shard::decode(shard.encode()), Some(shard.clone()));
@@ -85,6 +86,14 @@ pub fn index_value(key: &[u8], value: &[u8]) {
                 assert_eq!(References::decode(encoded), Some(references));
             }
         }
+        Some(b'F') => {
+            let Some(segment) = Segment::decode(value, 256) else { return };
+            assert!(
+                Segment::decode(&segment.encode(), 256)
+                    .is_some_and(|it| it.runs().eq(segment.runs()))
+            );
+        }
+        Some(b'T') => drop(crate::shards::decode_users(bytes)),
         Some(b'A') => drop(state::decode::<state::Applied>(value)),
         Some(b'C') => drop(state::decode::<state::Checkpointed>(value)),
         Some(b'I') => drop(state::decode::<state::Identity>(value)),

@@ -23,7 +23,7 @@ fn check(host: &mut Host, text: &str) -> u64 {
 fn shared_blocks_count_once_through_changes_and_crashes() {
     let mut all = 0;
     for seed in 0..60 {
-        let mut host = Host::new(seed, capacity(), tiny());
+        let mut host = Host::either(seed, capacity());
         for step in 0..40 {
             let transaction = host.random_transaction(2, 100_000);
             host.submit(transaction);

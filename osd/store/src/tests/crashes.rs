@@ -15,7 +15,9 @@ fn lives(seed: u64, lives: usize, bytes_max: u64) {
 
 fn lives_on(seed: u64, lives: usize, bytes_max: u64, objects: u64, capacity: u64) {
     let mut host = Host::new(seed, capacity, tiny());
-    for _ in 0..lives {
+    // Most stores reach the newest level in some life, and are converted among the crashes.
+    let old_lives = host.rng.below(2 * lives as u64).saturating_sub(lives as u64 * 2 / 3) as usize;
+    for life in 0..lives {
         if host.rng.chance(1, 2) {
             // What was lost is sent again, in part and in other company.
             let again = host.rng.below(host.lost.len() as u64 + 1) as usize;
@@ -27,6 +29,9 @@ fn lives_on(seed: u64, lives: usize, bytes_max: u64, objects: u64, capacity: u64
         for _ in 0..transactions {
             let transaction = host.random_transaction(objects, bytes_max);
             host.submit(transaction);
+            if life >= old_lives && host.rng.chance(1, 3) {
+                host.store().require_level(nacre_types::Level::NEWEST);
+            }
             if host.rng.chance(1, 4) {
                 host.read_later();
             }
@@ -96,7 +101,7 @@ fn every_pair_of_operations_survives_a_crash_at_every_boundary() {
     for pair in 0..KINDS * KINDS {
         let mut crash_after = 0;
         loop {
-            let mut host = Host::new(pair << 8 | crash_after, capacity(), tiny());
+            let mut host = Host::either(pair << 8 | crash_after, capacity());
             let mut setup = Transaction::new(PG);
             let data = random_data(&mut host.rng, 0, 70_000);
             setup.write(&object(0), 0, data);
@@ -163,7 +168,7 @@ fn a_prefix_survives_any_crash_on_a_small_disk() {
 #[test]
 fn reads_and_listings_see_uncommitted_transactions() {
     for seed in 0..40 {
-        let mut host = Host::new(seed, capacity(), tiny());
+        let mut host = Host::either(seed, capacity());
         for _ in 0..25 {
             let transaction = host.random_transaction(5, 150 << 10);
             host.submit(transaction);

@@ -210,8 +210,10 @@ fn fsck_finds_extents_that_overlap_or_leak() {
         errors_after(&|maps| KvOp::Put { key: maps[1].0.clone(), value: maps[0].1.encode() });
     assert!(matches!(overlap[..], [FsckError::References { found: 2, expected: 1, .. }, ..]));
 
-    let ownerless =
-        errors_after(&|maps| KvOp::Put { key: keys::shard(999, 0), value: maps[0].1.encode() });
+    let ownerless = errors_after(&|maps| KvOp::Put {
+        key: keys::ShardKey { number: 999, index: 0, generation: 1 }.shard(),
+        value: maps[0].1.encode(),
+    });
     assert!(matches!(ownerless[..], [FsckError::Orphan { number: 999, .. }]), "{ownerless:?}");
 
     // A block with a reference too many would never be freed.
@@ -311,7 +313,7 @@ fn what_is_not_this_store_is_refused_by_name() {
 
     for (change, expected) in [
         (Superblock { format_version: 9, ..superblock.clone() }, "newer version"),
-        (Superblock { features_required: 4, ..superblock.clone() }, "features"),
+        (Superblock { features_required: 8, ..superblock.clone() }, "features"),
         (Superblock { ready: false, ..superblock.clone() }, "did not finish"),
         (Superblock { data_blocks: 1 << 30, ..superblock.clone() }, "smaller"),
     ] {

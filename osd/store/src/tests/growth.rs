@@ -24,7 +24,7 @@ fn growth_survives_power_cuts_and_spares_the_reserved_region() {
     let mut interrupted = 0;
     for seed in 0..16 {
         let mut host = Host::new(seed, 4 * MIB, tiny());
-        host.store().require_level(Level::new(2));
+        host.store().require_level([Level::new(2), Level::NEWEST][seed as usize % 2]);
         fill(&mut host, 0..6);
         host.store = None;
         host.disk.extend(5 * MIB);

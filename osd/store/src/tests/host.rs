@@ -7,7 +7,7 @@ use crate::{
 };
 use bytes::Bytes;
 use nacre_types::checksum::BLOCK_U64;
-use nacre_types::{ObjectId, OsdId, PgId, PoolId, Rng, SnapId};
+use nacre_types::{Level, ObjectId, OsdId, PgId, PoolId, Rng, SnapId};
 use nacre_wire::transaction::Pair;
 use nacre_wire::{Data, Transaction};
 use std::collections::BTreeMap;
@@ -78,6 +78,19 @@ impl Host {
         host
     }
 
+    /// Like `new`, with the formats of the newest level.
+    pub fn newest(seed: u64, capacity: u64, config: StoreConfig) -> Host {
+        let mut host = Host::new(seed, capacity, config);
+        host.store().require_level(Level::NEWEST);
+        host.settle();
+        host
+    }
+
+    /// Alternates between the first level and the newest one.
+    pub fn either(seed: u64, capacity: u64) -> Host {
+        [Host::newest, Host::new][seed as usize % 2](seed, capacity, tiny())
+    }
+
     pub fn store(&mut self) -> &mut Store<SimKv> {
         self.store.as_mut().unwrap()
     }
@@ -85,6 +98,7 @@ impl Host {
     pub fn mount(&mut self) {
         let store = Store::mount(&mut self.disk, self.kv.clone(), self.config.clone());
         self.store = Some(store.unwrap_or_else(|e| panic!("mount: {e}")));
+        assert_eq!(self.store().space_defect(), None);
     }
 
     pub fn submit(&mut self, mut transaction: Transaction) {

@@ -1,6 +1,6 @@
 //! Scattered blocks move into one run, and no reader or crash can tell.
 
-use super::host::{Host, PG, capacity, object, random_data, tiny};
+use super::host::{Host, PG, capacity, object, random_data};
 use crate::ObjectStore as _;
 use nacre_types::{ObjectId, SnapId};
 use nacre_wire::{Data, Transaction};
@@ -15,7 +15,7 @@ fn change(host: &mut Host, edit: impl FnOnce(&mut Transaction, &mut nacre_types:
 
 /// An object of which each of three snapshots has kept every ninth block. All is on the disk.
 fn aged(seed: u64) -> (Host, ObjectId) {
-    let (mut host, head) = (Host::new(seed, capacity(), tiny()), object(0));
+    let (mut host, head) = (Host::either(seed, capacity()), object(0));
     change(&mut host, |t, rng| t.write(&head, 0, random_data(rng, 0, BYTES)));
     for snap in 1..=3 {
         change(&mut host, |t, _| t.clone_data(&head, &head.at(SnapId(snap))));
@@ -115,7 +115,7 @@ fn a_nearly_full_store_keeps_its_room_for_clients() {
 fn rewrites_among_random_transactions_and_crashes_change_nothing() {
     let mut moved = 0;
     for seed in 0..40 {
-        let mut host = Host::new(seed, capacity(), tiny());
+        let mut host = Host::either(seed, capacity());
         for _ in 0..60 {
             let head = object(2 * host.rng.below(2));
             let window = host.store().find_scattered(&head, 0).unwrap();
