@@ -22,7 +22,7 @@ use crate::pg::state::transfers::PushPurpose;
 use crate::pg::{Pg, PgContext};
 use crate::recovery::siblings;
 use bytes::Bytes;
-use nacre_store::StoreError;
+use nacre_store::{ObjectStore, StoreError};
 use nacre_types::buggify;
 use nacre_types::{EVersion, ObjectId, OsdId};
 use nacre_wire::ObjectName;
@@ -46,9 +46,38 @@ fn after(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
+/// [`Pg::list_families`] for a PG with that range of keys.
+pub(crate) fn families(
+    store: &dyn ObjectStore,
+    (first, pg_end): &(Vec<u8>, Vec<u8>),
+    mark: &[u8],
+    end: &[u8],
+    max: usize,
+) -> Result<(Vec<ObjectId>, Bytes), StoreError> {
+    let limit = if end.is_empty() { pg_end.clone() } else { after(end) };
+    let mut objects = match mark.is_empty() {
+        true => store.list(first, true, &limit, max)?,
+        false => store.list(mark, false, &limit, max)?,
+    };
+    if objects.len() < max {
+        return Ok((objects, Bytes::copy_from_slice(end)));
+    }
+    let Some(last) = objects.last() else { return Ok((objects, Bytes::copy_from_slice(end))) };
+    let reach = family_end(last);
+    let mut rest = store.list(&last.key(), false, &after(&reach), usize::MAX)?;
+    objects.append(&mut rest);
+    Ok((objects, reach))
+}
+
+/// Reads the rows that either side needs to describe the window after `mark`.
+pub(crate) fn rehearse_window(store: &dyn ObjectStore, keys: &(Vec<u8>, Vec<u8>), mark: &[u8]) {
+    let (objects, _) = families(store, keys, mark, b"", WINDOW_OBJECTS).unwrap_or_default();
+    objects.iter().for_each(|object| _ = store.stat(object));
+}
+
 impl Pg {
     /// The PG's keys, first and end.
-    fn key_range(&self, ctx: &PgContext<'_>) -> (Vec<u8>, Vec<u8>) {
+    pub(crate) fn key_range(&self, ctx: &PgContext<'_>) -> (Vec<u8>, Vec<u8>) {
         let pg_num = ctx.map.pool(self.id.pool).map_or(1, |pool| pool.pg_num);
         ObjectId::pg_key_range(self.id, pg_num)
     }
@@ -62,20 +91,7 @@ impl Pg {
         end: &[u8],
         max: usize,
     ) -> Result<(Vec<ObjectId>, Bytes), StoreError> {
-        let (first, pg_end) = self.key_range(ctx);
-        let limit = if end.is_empty() { pg_end } else { after(end) };
-        let mut objects = match mark.is_empty() {
-            true => ctx.store.list(&first, true, &limit, max)?,
-            false => ctx.store.list(mark, false, &limit, max)?,
-        };
-        if objects.len() < max {
-            return Ok((objects, Bytes::copy_from_slice(end)));
-        }
-        let Some(last) = objects.last() else { return Ok((objects, Bytes::copy_from_slice(end))) };
-        let reach = family_end(last);
-        let mut rest = ctx.store.list(&last.key(), false, &after(&reach), usize::MAX)?;
-        objects.append(&mut rest);
-        Ok((objects, reach))
+        families(ctx.store, &self.key_range(ctx), mark, end, max)
     }
 
     /// Like [`Pg::list_families`], and with the last object's siblings, which may have to go first.

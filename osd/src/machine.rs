@@ -16,6 +16,7 @@ mod links;
 mod maps;
 mod maps_keeper;
 mod open;
+mod parking;
 mod pg_stats;
 mod qos;
 mod receive;
@@ -293,14 +294,13 @@ impl<S: ObjectStore> Osd<S> {
             }
             if self.core.shared.budget.deadline().is_some_and(|at| at <= now) {
                 idle = false;
-                for (id, task) in self.core.shared.budget_turns(now) {
-                    match task {
-                        Task::Trim => self.with_pg(now, out, id, Pg::snap_trim_tick),
-                        Task::Removal => self.with_pg(now, out, id, Pg::continue_removal),
-                        Task::Scrub => self.with_pg(now, out, id, Pg::turn),
-                        Task::Rewrite => self.rewrite_turn(now, out),
-                    }
+                for claim in self.core.shared.budget_turns(now) {
+                    self.unit_turn(now, claim, out);
                 }
+            }
+            while let Some(token) = self.core.store.poll_fetched() {
+                idle = false;
+                self.rows_fetched(now, token, out);
             }
             if !self.core.requests.kick.is_empty() {
                 idle = false;
@@ -320,6 +320,30 @@ impl<S: ObjectStore> Osd<S> {
             if idle || self.core.phase == Phase::Stopped {
                 break;
             }
+        }
+    }
+
+    /// Lets a task ask the budget for its next unit.
+    fn unit_turn(&mut self, now: Instant, (id, task): (PgId, Task), out: &mut Outbox<OsdEffect>) {
+        match task {
+            Task::Trim => self.with_pg(now, out, id, Pg::snap_trim_tick),
+            Task::Removal => self.with_pg(now, out, id, Pg::continue_removal),
+            Task::Scrub => self.with_pg(now, out, id, Pg::turn),
+            Task::Rewrite => self.rewrite_turn(now, out),
+        }
+    }
+
+    fn rows_fetched(&mut self, now: Instant, token: u64, out: &mut Outbox<OsdEffect>) {
+        match self.core.tokens.redeem(token) {
+            Some(Purpose::UnitRows(claim)) => {
+                self.core.shared.budget.resume(claim);
+                self.unit_turn(now, claim, out);
+                self.core.shared.budget.end_unclaimed(now, claim);
+            }
+            Some(Purpose::Rows(pg, what)) => {
+                self.with_pg(now, out, pg, |pg, ctx| pg.on_rows(ctx, what))
+            }
+            _ => {}
         }
     }
 

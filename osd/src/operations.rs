@@ -6,6 +6,7 @@ mod execute;
 mod listing;
 mod pipeline;
 pub(crate) mod replica_reads;
+mod rows;
 mod snap_trim;
 mod sources;
 mod watchers;

@@ -11,6 +11,7 @@
 
 pub mod context;
 mod counts;
+pub(crate) mod fetching;
 pub(crate) mod lifecycle;
 mod readiness;
 pub(crate) mod shared;
@@ -93,6 +94,7 @@ pub struct Pg {
     pub(crate) peering: Peering,
     pub(crate) lease: Lease,
     pub(crate) replica_reads: ReplicaReads,
+    pub(crate) parked: state::parked::Parked,
     pub(crate) pipeline: Pipeline,
     pub(crate) writes: Writes,
     pub(crate) measured: MeasuredWrites,

@@ -17,6 +17,7 @@ mod build;
 mod compare;
 mod schedule;
 
+use crate::backfill::families;
 use crate::log::{Missing, encode_version, persist};
 use crate::pg::shared::{Admission, Task};
 use crate::pg::state::scrub::{Chunk, Run};
@@ -24,6 +25,7 @@ use crate::pg::{Pg, PgContext};
 use compare::{Copies, Verdict};
 use nacre_admin::osd_daemon::pg::{Scheduled, ScrubKind};
 use nacre_maps::Flag;
+use nacre_store::ObjectStore;
 use nacre_types::{EVersion, Instant, Needs, ObjectId, OsdId, mutant};
 use nacre_types::{Feature, buggify};
 use nacre_wire::messages::{LogLevel, ScrubMap, ScrubRequest};
@@ -165,6 +167,11 @@ impl Pg {
             true => DEEP_CHUNK_OBJECTS,
             false => CHUNK_OBJECTS,
         };
+        let keys = self.key_range(ctx);
+        let list = |store: &dyn ObjectStore| drop(families(store, &keys, &run.mark, b"", max));
+        if !ctx.unit_has_rows((self.id, Task::Scrub), list) {
+            return;
+        }
         let end = match self.list_families(ctx, &run.mark, b"", max) {
             Ok((_, end)) => end,
             Err(error) => return self.recovery_store_failed(ctx, &error),

@@ -24,6 +24,10 @@ pub enum Purpose {
     Sweep,
     /// The read of a fragmented window, or the commit of its new place.
     Rewrite,
+    /// The index rows of a unit of background work.
+    UnitRows((PgId, crate::pg::shared::Task)),
+    /// The index rows of a PG's other work.
+    Rows(PgId, PgRows),
     /// Nobody waits for it.
     Nothing,
     Pg {
@@ -31,6 +35,19 @@ pub enum Purpose {
         interval: Epoch,
         what: PgPurpose,
     },
+}
+
+/// Who waits for index rows in a PG.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PgRows {
+    /// The client's operation of that number. A new interval restarts it.
+    Op {
+        op: u64,
+        interval: Epoch,
+    },
+    /// These two lose nothing if they are woken by an earlier interval's fetch.
+    Parked,
+    Scrub,
 }
 
 /// A primary's request to this holder of shards.

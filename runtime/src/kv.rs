@@ -3,6 +3,7 @@
 
 mod cipher;
 mod completeness;
+mod fetcher;
 mod flusher;
 mod handle;
 mod mon_store;

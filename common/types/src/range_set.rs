@@ -98,6 +98,12 @@ impl RangeSet {
         self.ranges.range(at..).next().map(|(&s, &e)| (s, e))
     }
 
+    /// The end of the last range.
+    #[doc(hidden)]
+    pub fn end(&self) -> Option<u64> {
+        self.ranges.last_key_value().map(|(_, &end)| end)
+    }
+
     /// Takes all ranges out.
     pub fn clear(&mut self) {
         self.ranges.clear();

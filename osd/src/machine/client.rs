@@ -250,6 +250,7 @@ impl<S: ObjectStore> Osd<S> {
                 reads: ReadCache::new(),
                 wanted: Vec::new(),
                 arrived: Vec::new(),
+                fetching: Default::default(),
                 wait: Needs::Turn,
                 watch: Vec::new(),
                 stopwatch,

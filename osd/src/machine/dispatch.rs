@@ -2,7 +2,7 @@
 
 use crate::pg::shared::Task;
 use crate::pg::{Pg, PgContext, State};
-use crate::token::PgPurpose;
+use crate::token::{PgPurpose, PgRows};
 use nacre_store::StoreError;
 use nacre_types::{Epoch, Instant, OsdId};
 use nacre_wire::messages::{LogLevel, PgRemove};
@@ -37,6 +37,14 @@ pub(crate) fn interval_of(message: &Message) -> Option<Epoch> {
 impl Pg {
     /// A message from another OSD about this PG, of this interval.
     pub(crate) fn on_message(&mut self, ctx: &mut PgContext<'_>, from: OsdId, packet: Packet) {
+        match self.parks(ctx, &packet.message) {
+            true => self.park(ctx, from, packet),
+            false => self.handle_message(ctx, from, packet),
+        }
+    }
+
+    #[inline]
+    pub(super) fn handle_message(&mut self, ctx: &mut PgContext<'_>, from: OsdId, packet: Packet) {
         if matches!(self.state(), State::Removing | State::Reset) {
             return;
         }
@@ -108,6 +116,20 @@ impl Pg {
             PgPurpose::Recovery(token) => self.recovery_on_read(ctx, token, result),
             PgPurpose::Scrub(token) => self.scrub_on_read(ctx, token, result),
             _ => ctx.log(LogLevel::Error, "a commit came back as a read"),
+        }
+        self.settle(ctx);
+    }
+
+    /// Index rows have been fetched.
+    pub(crate) fn on_rows(&mut self, ctx: &mut PgContext<'_>, what: PgRows) {
+        match what {
+            PgRows::Op { op, interval } if interval == self.interval() => self.on_op_rows(ctx, op),
+            PgRows::Op { .. } => {}
+            PgRows::Parked => {
+                self.parked.fetching.end();
+                self.release_parked(ctx);
+            }
+            PgRows::Scrub => self.scrub_on_rows(ctx),
         }
         self.settle(ctx);
     }

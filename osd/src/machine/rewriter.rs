@@ -33,12 +33,30 @@ const CLAIM: (PgId, Task) = (OSD_META, Task::Rewrite);
 #[derive(Debug, Default)]
 pub(crate) struct Rewriter {
     /// The PG that is being walked, and the last object that was looked at up to an offset.
-    walk: Option<(PgId, Option<(ObjectId, u64)>)>,
+    walk: Option<Walk>,
     /// A read or a commit is under way.
     is_busy: bool,
     /// An administrator waits, so neither a pause nor recent writes count.
     is_ordered: bool,
     rewritten_bytes: u64,
+}
+
+type Walk = (PgId, Option<(ObjectId, u64)>);
+
+/// Reads the rows of the next unit: the heads that it searches, and the first scattered one's clones.
+fn rehearse(store: &dyn ObjectStore, walk: &Option<Walk>, pg_num: u32) {
+    let Some((id, last)) = walk else { return };
+    let (first, end) = ObjectId::pg_key_range(*id, pg_num);
+    let from = last.as_ref().map_or(first, |(object, _)| object.key());
+    let objects = store.list(&from, true, &end, OBJECTS_PER_UNIT).unwrap_or_default();
+
+    for head in objects.iter().filter(|object| object.snap.is_head()) {
+        store.rehearse_read(head, 0..u64::MAX);
+        let offset = last.as_ref().filter(|last| last.0 == *head).map_or(0, |last| last.1);
+        if let Ok(Some(window)) = store.find_scattered(head, offset) {
+            store.rehearse_rewrite(head, window);
+        }
+    }
 }
 
 impl<S: ObjectStore> Osd<S> {
@@ -89,6 +107,12 @@ impl<S: ObjectStore> Osd<S> {
         else {
             return;
         };
+
+        let walk = self.core.rewriter.walk.clone();
+        let pg_num = walk.as_ref().and_then(|(id, _)| self.pgs.get(id)).map_or(1, |pg| pg.pg_num);
+        if !self.core.ctx(now, out).unit_has_rows(CLAIM, |store| rehearse(store, &walk, pg_num)) {
+            return;
+        }
 
         match self.start_window(wall_ms) {
             Ok(true) => self.core.rewriter.is_busy = true,

@@ -36,18 +36,22 @@ impl Pg {
                 drop(self.forget(ctx, id));
                 return;
             }
-            match self.check_space(ctx, op) {
-                Ok(None) => {}
-                // Recorded like any refusal of the object's: else a copy of the request that is
-                // still on its way would be carried out when there is space again, after its client
-                // was told that it was not.
-                Ok(Some((code, reason))) => {
-                    return self.executed(ctx, id, Executed::refused(code, reason));
-                }
-                Err(error) => return self.store_failed(ctx, id, error),
-            }
         }
-        self.run(ctx, id);
+        self.run(ctx, id, true);
+    }
+
+    /// Returns false if the operation has been answered, because it is a write that lacks space.
+    fn has_space(&mut self, ctx: &mut PgContext<'_>, id: u64) -> bool {
+        let Some(op) = self.pipeline.get(id).filter(|op| op.write) else { return true };
+        match self.check_space(ctx, op) {
+            Ok(None) => return true,
+            // Recorded like any refusal of the object's: else a copy of the request that is
+            // still on its way would be carried out when there is space again, after its client
+            // was told that it was not.
+            Ok(Some((code, reason))) => self.executed(ctx, id, Executed::refused(code, reason)),
+            Err(error) => self.store_failed(ctx, id, error),
+        }
+        false
     }
 
     /// Writes that take space are refused when there is none; what frees space always runs. Says
@@ -102,11 +106,45 @@ impl Pg {
         Some((ErrorCode::NoSpace, format!("{osd} is full: delete something or add OSDs")))
     }
 
-    fn run(&mut self, ctx: &mut PgContext<'_>, id: u64) {
+    fn run(&mut self, ctx: &mut PgContext<'_>, id: u64, is_first: bool) {
+        // Many writes may wait for rows together, so each looks at the space after its wait.
+        if ctx.store.has_slow_index() && !self.op_has_rows(ctx, id)
+            || is_first && !self.has_space(ctx, id)
+        {
+            return;
+        }
         let (version, uploaded) = (self.next_version(ctx), self.uploaded(ctx, id));
         let Some(op) = self.pipeline.get(id) else { return };
         let Some(pool) = ctx.map.pool(self.id.pool) else { return };
-        let request = Request {
+        let request = self.request(ctx, op, pool, version);
+        match ops::execute_uploaded(&*ctx.store, &request, &op.reads, &uploaded) {
+            Ok((Execution::Done(mut executed), _)) => {
+                // Zeroing a part of a coded block copies it to the replicas, also in a full pool.
+                if op.data.is_empty()
+                    && executed
+                        .mutation
+                        .as_ref()
+                        .is_some_and(|it| !it.transaction.writes().is_empty())
+                    && let Some((code, why)) = self.full_member(ctx, reserve_limit(ctx))
+                {
+                    executed = Executed::refused(code, why);
+                }
+                self.executed(ctx, id, executed);
+            }
+            Ok((Execution::NeedData(wanted), plain)) => self.fetch(ctx, id, wanted, plain),
+            Err(error) => self.store_failed(ctx, id, error),
+        }
+    }
+
+    #[inline]
+    pub(super) fn request<'r, 'c: 'r>(
+        &self,
+        ctx: &PgContext<'c>,
+        op: &'r ClientOp,
+        pool: &'r nacre_maps::Pool,
+        version: EVersion,
+    ) -> Request<'r> {
+        Request {
             pg: self.id,
             object: &op.object,
             ops: &op.message.ops,
@@ -124,23 +162,6 @@ impl Pg {
             },
             auth: ctx.auth,
             pool,
-        };
-        match ops::execute_uploaded(&*ctx.store, &request, &op.reads, &uploaded) {
-            Ok((Execution::Done(mut executed), _)) => {
-                // Zeroing a part of a coded block copies it to the replicas, also in a full pool.
-                if op.data.is_empty()
-                    && executed
-                        .mutation
-                        .as_ref()
-                        .is_some_and(|it| !it.transaction.writes().is_empty())
-                    && let Some((code, why)) = self.full_member(ctx, reserve_limit(ctx))
-                {
-                    executed = Executed::refused(code, why);
-                }
-                self.executed(ctx, id, executed);
-            }
-            Ok((Execution::NeedData(wanted), plain)) => self.fetch(ctx, id, wanted, plain),
-            Err(error) => self.store_failed(ctx, id, error),
         }
     }
 
@@ -224,8 +245,9 @@ impl Pg {
             }
             self.pipeline.queue_of(&head).waiting.push_front(id);
         } else {
-            let mut answer: Option<Executed> = None;
+            let (mut answer, mut has_data): (Option<Executed>, bool) = (None, false);
             if let Some(op) = self.pipeline.get_mut(id) {
+                has_data = !op.wanted.is_empty();
                 for (wanted, data) in op.wanted.drain(..).zip(op.arrived.drain(..)) {
                     let data: Data = data.expect("all arrived");
                     match plain {
@@ -238,7 +260,7 @@ impl Pg {
             }
             match (self.may_run(ctx, id), answer) {
                 (Ok(()), Some(executed)) => self.executed(ctx, id, executed),
-                (Ok(()), None) => self.run(ctx, id),
+                (Ok(()), None) => self.run(ctx, id, !has_data),
                 (Err((code, text)), _) => self.fail(ctx, id, code, &text),
             }
         }

@@ -5,7 +5,7 @@ use crate::objects::snaps;
 use crate::pg::shared::{Admission, Task};
 use crate::pg::{Pg, PgContext, Readiness};
 use nacre_maps::Pool;
-use nacre_store::StoreError;
+use nacre_store::{ObjectStore, StoreError};
 use nacre_types::{EVersion, Instant, Needs, ObjectId, SnapId, buggify, mutant};
 
 /// What one search of the index has led to.
@@ -58,7 +58,18 @@ impl Pg {
         }
         self.trimming.goes_on();
         let head = self.log.head();
-        for _ in 0..size {
+        for step in 0..size {
+            // A unit that has done something ends here, and leaves the fetch to the next one.
+            let (version, wall_ms) = (self.next_version(ctx), ctx.wall_ms);
+            let mut rehearse =
+                |store: &dyn ObjectStore| self.rehearse_trim(store, pool, version, wall_ms);
+            if step == 0 && !ctx.unit_has_rows((self.id, Task::Trim), &mut rehearse) {
+                return;
+            }
+            if step > 0 && !ctx.store.rehearse(&mut rehearse) {
+                break;
+            }
+
             match self.trim_step(ctx, pool) {
                 Ok(Step::Continues) => {}
                 Ok(Step::Waits(needs)) => {
@@ -81,6 +92,26 @@ impl Pg {
             ctx.shared.budget.finish(ctx.now, (self.id, Task::Trim));
             // The lane is not free before a later step, so this only joins its queue.
             self.snap_trim_tick(ctx);
+        }
+    }
+
+    /// Reads the rows that the next step would.
+    fn rehearse_trim(&self, store: &dyn ObjectStore, pool: &Pool, version: EVersion, wall_ms: u64) {
+        let (first, end) = ObjectId::pg_key_range(self.id, self.pg_num);
+        if let Some((snap, from, last)) = self.trimming.position()
+            && let Ok(Some((snap, key))) =
+                snaps::next_in_index(store, (snap, from.max(&first)), (last, &end))
+            && (&first..&end).contains(&&key)
+            && pool.snap_is_removed(snap)
+            && let Some(clone) = ObjectId::from_key(&key)
+        {
+            // Asking for the clone first lets it come with the same fetch as the head.
+            let _ = store.stat(&clone);
+            if let Ok(Some(mutation)) =
+                snaps::trim(store, self.id, &clone, pool, snap, version, wall_ms)
+            {
+                store.rehearse_submit(&mutation.transaction);
+            }
         }
     }
 

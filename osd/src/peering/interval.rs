@@ -69,6 +69,7 @@ impl Pg {
         self.recovery_reset(ctx);
         self.lease.start_interval(ctx.now);
         self.replica_reads = Default::default();
+        self.parked = Default::default();
         if !stays || !self.is_primary() {
             self.drop_all_ops(ctx);
         }

@@ -20,6 +20,7 @@ impl Pg {
         ctx.shared.perf.recovery_sent(self.transfers.unfinished_bytes());
         self.recovery_reset(ctx);
         self.writes.clear();
+        self.parked = Default::default();
         ctx.shared.forget(self.id);
         ctx.requests.pg_temp.remove(&self.id);
         self.enter(ctx, State::Removing);
@@ -91,6 +92,17 @@ impl Pg {
 
         let (first, end) = ObjectId::pg_key_range(self.id, self.pg_num);
         let batch = (ctx.config.tunables.remove_objects_batch * size / UNIT_SIZE_MAX).max(1);
+        let has_rows = ctx.unit_has_rows((self.id, Task::Removal), |store| {
+            for object in store.list(&first, true, &end, batch).unwrap_or_default() {
+                let mut t = Transaction::new(self.id);
+                let _ = remove_object(store, &mut t, &object);
+                store.rehearse_submit(&t);
+            }
+        });
+        if !has_rows {
+            return;
+        }
+
         let objects = match ctx.store.list(&first, true, &end, batch) {
             Ok(objects) => objects,
             Err(error) => return Pg::store_error(ctx, &error),

@@ -68,6 +68,7 @@ impl Pg {
             peering: Peering::new(now),
             lease: Lease::default(),
             replica_reads: Default::default(),
+            parked: Default::default(),
             pipeline: Default::default(),
             writes: Default::default(),
             measured: Default::default(),

@@ -34,6 +34,7 @@ pub(crate) mod backfill;
 pub(crate) mod coding;
 pub(crate) mod gate;
 pub(crate) mod lease;
+pub(crate) mod parked;
 pub(crate) mod peering;
 pub(crate) mod pipeline;
 pub(crate) mod recovery;

@@ -1,11 +1,12 @@
 //! Describing the objects of a chunk: at every member, the primary included.
 
+use crate::backfill::families;
 use crate::log::decode_version;
 use crate::objects::series;
 use crate::objects::stored::stored_version;
 use crate::pg::state::scrub::{Builder, Current};
 use crate::pg::{Pg, PgContext};
-use crate::token::PgPurpose;
+use crate::token::{PgPurpose, PgRows, Purpose};
 use bytes::Bytes;
 use nacre_store::{OSD_META, ObjectStore, StoreError};
 use nacre_types::{BLOCK_U64, ObjectId, OsdId, PgId, RangeSet, checksum, fnv1a64};
@@ -66,6 +67,8 @@ impl Pg {
             current: None,
             previous: None,
             done: Vec::new(),
+            fetching: Default::default(),
+            omap: (0, None),
         });
         self.scrub_retry(ctx);
     }
@@ -77,6 +80,12 @@ impl Pg {
             return;
         }
         let (after, end) = (builder.request.after.clone(), builder.request.end.clone());
+        let keys = self.key_range(ctx);
+        if !self.scrub_has_rows(ctx, |store| {
+            drop(families(store, &keys, &after, &end, usize::MAX >> 1))
+        }) {
+            return;
+        }
         let listed = self.list_families(ctx, &after, &end, usize::MAX >> 1);
         match listed {
             Ok((objects, _)) => {
@@ -86,6 +95,27 @@ impl Pg {
                 self.build(ctx);
             }
             Err(error) => self.recovery_store_failed(ctx, &error),
+        }
+    }
+
+    fn scrub_has_rows(
+        &mut self,
+        ctx: &mut PgContext<'_>,
+        work: impl FnMut(&dyn ObjectStore),
+    ) -> bool {
+        let purpose = Purpose::Rows(self.id, PgRows::Scrub);
+        self.scrub.builder.as_mut().is_some_and(|it| ctx.has_rows(&mut it.fetching, purpose, work))
+    }
+
+    pub(crate) fn scrub_on_rows(&mut self, ctx: &mut PgContext<'_>) {
+        let Some(builder) = &mut self.scrub.builder else { return };
+        if builder.fetching.end() {
+            if builder.left.is_some() {
+                self.build(ctx)
+            } else {
+                self.scrub_retry(ctx)
+            }
+            self.recovery_advance(ctx);
         }
     }
 
@@ -99,14 +129,30 @@ impl Pg {
                 }
                 continue;
             }
-            let Some(object) = builder.left.as_mut().and_then(VecDeque::pop_front) else { break };
-            let deep = builder.request.deep;
+            let Some(object) = builder.left.as_ref().and_then(VecDeque::front).cloned() else {
+                break;
+            };
+            let (deep, after) = (builder.request.deep, builder.omap.1.clone());
+            if !self.scrub_has_rows(ctx, |store| rehearse(store, &object, deep, after.as_deref())) {
+                return;
+            }
+
+            // An omap may have millions of keys, so each page has a rehearsal of its own.
+            let builder = self.scrub.builder.as_mut().expect("looked at above");
+            let has_more =
+                if deep { digest_page(ctx.store, &object, &mut builder.omap) } else { Ok(false) };
+            if has_more == Ok(true) {
+                continue;
+            }
+            let (omap_digest, _) = std::mem::take(&mut builder.omap);
+            builder.left.as_mut().and_then(VecDeque::pop_front);
+
             mend_index(ctx, &object);
             if deep {
                 nominate(ctx, self.id, &object);
             }
-            let described = describe(ctx.store, &object, deep);
-            let builder = self.scrub.builder.as_mut().expect("looked at above");
+            let described =
+                has_more.and_then(|_| describe(ctx.store, &object, deep.then_some(omap_digest)));
             match described {
                 Ok(record) if deep && record.size > 0 => {
                     builder.current =
@@ -252,7 +298,7 @@ fn blocks(bytes: Range<u64>) -> Range<usize> {
 fn describe(
     store: &dyn ObjectStore,
     object: &ObjectId,
-    deep: bool,
+    omap_digest: Option<u64>,
 ) -> Result<ScrubObject, StoreError> {
     let size = store.stat(object)?.map_or(0, |stat| stat.size);
     let mut attrs = Vec::new();
@@ -264,27 +310,39 @@ fn describe(
         object: Some(ObjectName::from(object)),
         size,
         attrs_digest: fnv1a64(&attrs),
-        omap_digest: if deep { Some(omap_digest(store, object)?) } else { None },
+        omap_digest,
         version: crate::log::encode_version(stored_version(store, object)?),
         ..ScrubObject::default()
     })
 }
 
-fn omap_digest(store: &dyn ObjectStore, object: &ObjectId) -> Result<u64, StoreError> {
-    let (mut digest, mut after): (u64, Option<Bytes>) = (0, None);
-    loop {
-        let (pairs, more) = store.omap_list(object, after.as_deref(), b"", OMAP_PAGE)?;
-        for (key, value) in &pairs {
-            let mut bytes = digest.to_le_bytes().to_vec();
-            put(&mut bytes, key);
-            put(&mut bytes, value);
-            digest = fnv1a64(&bytes);
-        }
-        match pairs.last() {
-            Some((key, _)) if more => after = Some(key.clone()),
-            _ => return Ok(digest),
-        }
+/// Reads the rows that the next step for an object would.
+fn rehearse(store: &dyn ObjectStore, object: &ObjectId, deep: bool, after: Option<&[u8]>) {
+    let _ = store.stat(object);
+    if object.snap.is_head() {
+        let _ = series::mend(store, &mut Transaction::new(OSD_META), object);
     }
+    if deep {
+        let _ = store.omap_list(object, after, b"", OMAP_PAGE);
+        store.rehearse_read(object, 0..u64::MAX);
+    }
+}
+
+/// Adds the next page of an omap to its digest. Returns whether there is another.
+fn digest_page(
+    store: &dyn ObjectStore,
+    object: &ObjectId,
+    (digest, after): &mut (u64, Option<Bytes>),
+) -> Result<bool, StoreError> {
+    let (pairs, more) = store.omap_list(object, after.as_deref(), b"", OMAP_PAGE)?;
+    for (key, value) in &pairs {
+        let mut bytes = digest.to_le_bytes().to_vec();
+        put(&mut bytes, key);
+        put(&mut bytes, value);
+        *digest = fnv1a64(&bytes);
+    }
+    *after = pairs.last().map(|(key, _)| key.clone());
+    Ok(more && after.is_some())
 }
 
 fn put(out: &mut Vec<u8>, bytes: &[u8]) {

@@ -156,6 +156,34 @@ impl<K: Kv> ObjectStore for Store<K> {
         self.find_shared(a, b)
     }
 
+    fn has_slow_index(&self) -> bool {
+        self.kv.fetcher().is_some_and(crate::Fetch::is_slow)
+    }
+
+    fn rehearse(&mut self, work: &mut dyn FnMut(&dyn ObjectStore)) -> bool {
+        self.run_rehearsal(work)
+    }
+
+    fn rehearse_read(&self, object: &ObjectId, bytes: Range<u64>) {
+        self.touch_for_read(object, bytes);
+    }
+
+    fn rehearse_submit(&self, transaction: &Transaction) {
+        self.touch_for_transaction(transaction);
+    }
+
+    fn rehearse_rewrite(&self, head: &ObjectId, window: Range<u64>) {
+        self.touch_for_rewrite(head, window);
+    }
+
+    fn fetch_missed(&mut self, token: u64) {
+        self.start_fetch(token);
+    }
+
+    fn poll_fetched(&mut self) -> Option<u64> {
+        self.ended_fetch()
+    }
+
     fn find_scattered(
         &self,
         head: &ObjectId,

@@ -59,6 +59,12 @@ pub trait Kv {
         drop(changes);
     }
 
+    /// The way to read rows in the background, if this index has one.
+    #[doc(hidden)]
+    fn fetcher(&self) -> Option<&dyn crate::Fetch> {
+        None
+    }
+
     /// Makes what was written durable and waits for it, and for a flush under way. Only at mount,
     /// format and unmount.
     fn flush_sync(&mut self) -> Result<(), KvError>;

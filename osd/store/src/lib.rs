@@ -16,6 +16,7 @@ mod deferred;
 mod discard;
 mod disk;
 mod engine;
+mod fetch;
 mod format;
 mod fsck;
 mod grow;
@@ -45,6 +46,8 @@ mod tests;
 
 pub use changes::{Changes, KeyRanges};
 pub use disk::{DiskDone, DiskError, DiskRequest, DiskSync};
+#[doc(hidden)]
+pub use fetch::{Fetch, Missing};
 pub use format::{FormatError, FormatOptions, format, wipe};
 pub use fsck::{FsckError, FsckReport, fsck, fsck_with_progress};
 pub use grow::grow;

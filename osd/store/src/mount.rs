@@ -83,6 +83,7 @@ impl<K: Kv> Store<K> {
             reclaiming: false,
             discards,
             reads: Reads::default(),
+            fetches: 0,
             merges,
             rewrite: None,
             io: Io::default(),

@@ -125,6 +125,34 @@ pub trait ObjectStore {
     fn shared_ranges(&self, _a: &ObjectId, _b: &ObjectId) -> Result<RangeSet, StoreError> {
         Ok(RangeSet::new())
     }
+    /// Whether reads of the index from its disk take so long that even clients' work should be
+    /// rehearsed.
+    #[doc(hidden)]
+    fn has_slow_index(&self) -> bool {
+        false
+    }
+    /// Returns whether all index rows that `work` reads are in memory. It may not be run at all, and
+    /// its reads may fail, so its results mean nothing.
+    #[doc(hidden)]
+    fn rehearse(&mut self, _work: &mut dyn FnMut(&dyn ObjectStore)) -> bool {
+        true
+    }
+    /// In a rehearsal, stands for `read`.
+    #[doc(hidden)]
+    fn rehearse_read(&self, _object: &ObjectId, _bytes: Range<u64>) {}
+    /// In a rehearsal, stands for `submit`.
+    #[doc(hidden)]
+    fn rehearse_submit(&self, _transaction: &Transaction) {}
+    /// In a rehearsal, stands for `begin_rewrite`.
+    #[doc(hidden)]
+    fn rehearse_rewrite(&self, _head: &ObjectId, _window: Range<u64>) {}
+    /// Fetches the rows that the last rehearsal has missed. `poll_fetched` then returns the token.
+    #[doc(hidden)]
+    fn fetch_missed(&mut self, _token: u64) {}
+    #[doc(hidden)]
+    fn poll_fetched(&mut self) -> Option<u64> {
+        None
+    }
     /// The first window of an object from `offset` on whose blocks are scattered over the disk.
     #[doc(hidden)]
     fn find_scattered(

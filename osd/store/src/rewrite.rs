@@ -201,12 +201,18 @@ impl<K: Kv> Store<K> {
         result
     }
 
-    fn load_family(&mut self, head: &ObjectId, family: &mut Family) -> Result<(), StoreError> {
+    /// The head, and then its clones unless they are too many.
+    pub(crate) fn family_of(&self, head: &ObjectId) -> Result<Vec<ObjectId>, StoreError> {
         let mut ids = self.list(&head.at(SnapId(0)).key(), true, &head.key(), CLONES_MAX + 1)?;
         if ids.len() > CLONES_MAX {
             ids.clear();
         }
-        for id in [head.clone()].into_iter().chain(ids) {
+        ids.insert(0, head.clone());
+        Ok(ids)
+    }
+
+    fn load_family(&mut self, head: &ObjectId, family: &mut Family) -> Result<(), StoreError> {
+        for id in self.family_of(head)? {
             let object = self.load(&id)?;
             family.push((id, object));
         }

@@ -181,6 +181,8 @@ pub struct Store<K> {
     /// `None` where nothing is discarded.
     pub(crate) discards: Option<Discards>,
     pub(crate) reads: Reads,
+    /// The fetches of index rows that are under way.
+    pub(crate) fetches: usize,
     pub(crate) merges: Merges,
     pub(crate) rewrite: Option<Rewrite>,
     pub(crate) io: Io,

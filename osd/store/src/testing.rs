@@ -1,6 +1,7 @@
 //! Models of a device and an index that lose, tear and spoil what real ones do, from a seed. For
 //! this crate's tests and the simulator.
 
+mod cache;
 mod disk;
 pub mod fuzz;
 mod kv;

@@ -86,6 +86,9 @@ async fn serve(
     let opened = open_osd(&dir, Some((&fsid, id)), &kv, store)?;
     let replayed = opened.store.replay_report();
     tracing::info!("{id} in {}: {replayed:?}", dir.display());
+    if let Some(defect) = opened.store.space_defect() {
+        tracing::warn!("the index was damaged: {defect}. That map has been rebuilt");
+    }
     if replayed.dropped {
         tracing::warn!(
             "the last record of the journal cannot be used and is dropped ({}). This is normal after a crash: it was never acknowledged. Otherwise the disk returned wrong data, and the record's writes are recovered from other replicas",

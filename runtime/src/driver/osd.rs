@@ -184,6 +184,9 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, '_, M> {
         while let Poll::Ready(done) = flushed(self) {
             self.step(OsdEvent::KvFlushed { token: done.token, result: done.result });
         }
+        if self.machine.store().kv().has_fetched(&waker) {
+            self.tick();
+        }
         if self.shutdown.take_if(|shutdown| shutdown.as_mut().poll(cx).is_ready()).is_some() {
             self.step(OsdEvent::Stop);
         }
@@ -258,6 +261,7 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, '_, M> {
 
     fn look_at_disk(&mut self) {
         let silence = self.parts.disk.oldest_wait().unwrap_or_default();
+        let silence = silence.max(self.machine.store().kv().watch_fetches());
         if silence > DISK_SILENCE_MAX {
             let reason = format!(
                 "the disk has not answered for {} s: {}",

@@ -4,6 +4,7 @@
 //! atomically, because only flushes that were asked for ever happen (see `options`). While a store
 //! runs nothing is written but by flushes.
 
+use super::fetcher::Fetcher;
 use super::flusher::{self, Flusher, KvFlushes};
 use super::handle::Handle;
 use super::row_cache::RowCache;
@@ -23,6 +24,7 @@ const REMEDY: &str = "Replace this OSD as if its disk had failed: `nacre device 
 pub struct RocksKv {
     // Before `db`: its thread ends before the database closes.
     flusher: Flusher,
+    fetcher: Fetcher,
     db: Arc<Handle>,
     rows: Mutex<RowCache>,
 }
@@ -51,11 +53,23 @@ impl RocksKv {
         let db = Arc::new(Handle::open(path, config, create)?);
         let (flusher, flushes) = Flusher::start(db.clone())
             .map_err(|error| KvError(format!("{}: no thread: {error}", path.display())))?;
-        Ok((RocksKv { flusher, db, rows: Mutex::default() }, flushes))
+        let fetcher = Fetcher::spawn(db.clone())
+            .map_err(|error| KvError(format!("{}: no thread: {error}", path.display())))?;
+        Ok((RocksKv { flusher, fetcher, db, rows: Mutex::default() }, flushes))
     }
 
     fn rows(&self) -> MutexGuard<'_, RowCache> {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a fetch of rows has ended. `waker` is woken at the end of each further one.
+    pub(crate) fn has_fetched(&self, waker: &std::task::Waker) -> bool {
+        self.fetcher.has_ended(waker)
+    }
+
+    /// For how long a fetch has been waiting for the disk. The driver calls this regularly.
+    pub(crate) fn watch_fetches(&self) -> std::time::Duration {
+        self.fetcher.watch()
     }
 
     /// Memory of what has not been flushed. It grows until the store asks for a flush.
@@ -75,7 +89,9 @@ impl std::fmt::Debug for RocksKv {
 impl Kv for RocksKv {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         self.rows().get_or_read(key, || {
-            self.db.with("get", |db| Ok(db.get_pinned(key)?.as_deref().map(Bytes::copy_from_slice)))
+            let get =
+                |db: &rocksdb::DB| Ok(db.get_pinned(key)?.as_deref().map(Bytes::copy_from_slice));
+            self.fetcher.timed(|| self.db.with("get", get))
         })
     }
 
@@ -92,7 +108,7 @@ impl Kv for RocksKv {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(end);
             let mut cursor = db.raw_iterator_opt(options);
-            cursor.seek(first);
+            self.fetcher.timed(|| cursor.seek(first));
             while let Some((key, value)) = cursor.item() {
                 if !visit(key, value) {
                     return Ok(());
@@ -101,6 +117,10 @@ impl Kv for RocksKv {
             }
             cursor.status()
         })
+    }
+
+    fn fetcher(&self) -> Option<&dyn nacre_store::Fetch> {
+        Some(&self.fetcher)
     }
 
     fn write(&mut self, ops: Vec<KvOp>) -> Result<(), KvError> {

@@ -371,6 +371,9 @@ impl SimCluster {
         match open(disk) {
             Ok(mut node) => {
                 node.twin = twin.map(Box::new);
+                if self.world.options.cold || nacre_types::buggify("osd: cold index") {
+                    node.make_cold();
+                }
                 self.note_forgotten(at, &node);
                 self.world.start(NodeId::Osd(at), SimNode::Osd(Box::new(node)));
             }

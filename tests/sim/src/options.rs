@@ -214,6 +214,8 @@ pub struct Options {
     pub racks: bool,
     /// Each client is on the host of some OSD, and reads from the nearest replica.
     pub near: bool,
+    /// The OSDs have no row of their indexes in memory until they fetch it.
+    pub cold: bool,
     pub plant: Plant,
     pub work: Work,
     /// Bytes of every OSD's disk.
@@ -416,6 +418,7 @@ impl Options {
             erasure: false,
             racks: false,
             near: false,
+            cold: false,
             plant: Plant::Nothing,
             work: Work::REGISTERS,
             disk_bytes: 64 << 20,
@@ -551,6 +554,7 @@ impl Options {
                 self.racks = number()? != 0;
                 self.erasure |= self.racks;
             }
+            "cold" => self.cold = number()? != 0,
             "near" => self.near = number()? != 0,
             "restores" => self.restores = number()? != 0,
             "movement" => self.movement = number()? != 0,

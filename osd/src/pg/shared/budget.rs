@@ -17,6 +17,7 @@ mod hours;
 
 pub(crate) use hours::{Hours, Restriction};
 
+use crate::pg::fetching::Fetching;
 use nacre_types::{Instant, PgId};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -36,7 +37,7 @@ const DEFERRAL: Duration = Duration::from_secs(1);
 
 /// A kind of work that the budget admits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Task {
+pub enum Task {
     Trim,
     Removal,
     Scrub,
@@ -96,18 +97,33 @@ struct Lane {
     /// The claim that has left the queue for its turn.
     called: Option<Claim>,
     unit_size: usize,
+    /// The running unit's fetches of index rows.
+    fetching: Fetching,
+    /// The running unit has its rows, and is admitted again.
+    is_resumed: bool,
 }
 
 impl Default for Lane {
     fn default() -> Lane {
         let stage = Stage::Resting(Instant::ZERO);
-        Lane { stage, waiting: VecDeque::new(), called: None, unit_size: 1 }
+        Lane {
+            stage,
+            waiting: VecDeque::new(),
+            called: None,
+            unit_size: 1,
+            fetching: Fetching::default(),
+            is_resumed: false,
+        }
     }
 }
 
 impl Lane {
     fn has_work(&self) -> bool {
         !matches!(self.stage, Stage::Resting(_)) || !self.waiting.is_empty()
+    }
+
+    fn runs(&self, claim: Claim) -> bool {
+        matches!(self.stage, Stage::Running(unit) if unit.claim == claim)
     }
 
     fn is_free(&self, now: Instant) -> bool {
@@ -179,10 +195,15 @@ impl Budget {
             return Admission::Deferred(restriction);
         }
 
+        if lane.runs(claim) && std::mem::take(&mut lane.is_resumed) {
+            return Admission::Now(lane.unit_size);
+        }
+
         let is_next = lane.called.take_if(|called| *called == claim).is_some();
         if lane.is_free(now) && (is_next || lane.waiting.is_empty()) {
             let frees_needed_space = urgent && claim.1.frees_space();
             lane.stage = Stage::Running(Unit { claim, began: now, frees_needed_space });
+            lane.fetching = Fetching::default();
             return Admission::Now(lane.unit_size);
         }
 
@@ -200,6 +221,24 @@ impl Budget {
         {
             lane.stage = Stage::Ending(unit, now);
             self.retime();
+        }
+    }
+
+    /// The fetches of the unit that runs in the task's lane.
+    pub fn fetching(&mut self, task: Task) -> &mut Fetching {
+        &mut self.lanes[task.lane()].fetching
+    }
+
+    /// A unit's rows have come. Unless it has lost the lane meanwhile, it may go on.
+    pub fn resume(&mut self, claim: Claim) {
+        let lane = &mut self.lanes[claim.1.lane()];
+        lane.is_resumed = lane.runs(claim) && lane.fetching.end();
+    }
+
+    /// Ends a unit that did not ask to go on after `resume`.
+    pub fn end_unclaimed(&mut self, now: Instant, claim: Claim) {
+        if std::mem::take(&mut self.lanes[claim.1.lane()].is_resumed) {
+            self.finish(now, claim);
         }
     }
 

@@ -63,6 +63,7 @@ pub struct ClientOp {
     pub reads: ReadCache,
     pub wanted: Vec<ReadWanted>,
     pub arrived: Vec<Option<Data>>,
+    pub fetching: crate::pg::fetching::Fetching,
     /// What it waits for while it is queued.
     pub wait: Needs,
     pub watch: Vec<WatchAction>,
@@ -228,7 +229,7 @@ impl Pipeline {
         for (&id, op) in self.ops.iter_mut() {
             op.stage = Stage::Queued;
             op.reads = ReadCache::new();
-            (op.wanted, op.arrived, op.watch) = Default::default();
+            (op.wanted, op.arrived, op.watch, op.fetching) = Default::default();
             op.wait = Needs::Turn;
             if let Some(stopwatch) = &mut op.stopwatch {
                 stopwatch.turn(now, Part::Pg);

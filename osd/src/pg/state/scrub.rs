@@ -307,6 +307,9 @@ pub struct Builder {
     /// The object that was read before it, with which it may share blocks.
     pub previous: Option<Current>,
     pub done: Vec<ScrubObject>,
+    pub fetching: crate::pg::fetching::Fetching,
+    /// The digest of the next object's omap so far, and the last key in it.
+    pub omap: (u64, Option<bytes::Bytes>),
 }
 
 /// The object whose data is being read.

@@ -8,6 +8,7 @@
 //! a key replace earlier ones within it; what has settled goes to the `Kv` at once, so there too,
 //! and a key that every write changes costs little.
 
+use crate::fetch::Rehearsal;
 use crate::{Changes, Kv, KvError};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -99,13 +100,19 @@ pub(crate) struct Overlay {
     pub settled: Changes,
     /// Those that are on their way to the index.
     pub sealed: Option<Arc<Changes>>,
+    pub rehearsal: Rehearsal,
 }
 
 impl Overlay {
     /// An overlay without changes, whose gathering layer becomes the record `next_seq`.
     pub fn new(next_seq: u64) -> Overlay {
         let layers = VecDeque::from([Layer { seq: next_seq, ..Layer::default() }]);
-        Overlay { layers, settled: Changes::default(), sealed: None }
+        Overlay {
+            layers,
+            settled: Changes::default(),
+            sealed: None,
+            rehearsal: Rehearsal::default(),
+        }
     }
 
     /// Closes what has settled: until the index has it, it is looked up here.
@@ -141,7 +148,7 @@ impl Overlay {
     pub fn get<K: Kv>(&self, kv: &K, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         match self.sources().find_map(|changes| changes.get(key)) {
             Some(value) => Ok(value.cloned()),
-            None => kv.get(key),
+            None => self.rehearsal.get(kv, key),
         }
     }
 
@@ -177,7 +184,7 @@ impl Overlay {
             Some((key, value.flatten()))
         };
         let mut stopped = false;
-        kv.scan(first, end, &mut |key, old| {
+        self.rehearsal.scan(kv, (first, end), &mut |key, old| {
             while let Some((changed, value)) = next(Some(key)) {
                 if let Some(new) = value
                     && !visit(changed, new)

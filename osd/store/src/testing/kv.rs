@@ -3,6 +3,7 @@
 //! may be flushed at any time.
 
 use super::Loss;
+use super::cache::Cache;
 use crate::{Changes, Kv, KvError, KvOp};
 use bytes::Bytes;
 use nacre_types::Rng;
@@ -48,12 +49,13 @@ struct Inner {
 #[derive(Clone, Debug)]
 pub struct SimKv {
     inner: Rc<RefCell<Inner>>,
+    cache: Rc<RefCell<Cache>>,
 }
 
 impl SimKv {
     /// Another index with the same contents.
     pub fn copy(&self) -> SimKv {
-        SimKv { inner: Rc::new((*self.inner).clone()) }
+        SimKv { inner: Rc::new((*self.inner).clone()), cache: Rc::new((*self.cache).clone()) }
     }
 
     pub fn new(seed: u64) -> SimKv {
@@ -71,7 +73,11 @@ impl SimKv {
             passing_errors: 0,
             bytes_written: 0,
         };
-        SimKv { inner: Rc::new(RefCell::new(inner)) }
+        SimKv { inner: Rc::new(RefCell::new(inner)), cache: Rc::default() }
+    }
+
+    pub(super) fn cache(&self) -> std::cell::RefMut<'_, Cache> {
+        self.cache.borrow_mut()
     }
 
     /// Whether a flush is under way.
@@ -221,6 +227,7 @@ fn apply(map: &mut Keys, ops: Vec<KvOp>) {
 
 impl Kv for SimKv {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+        self.cache().read(key, key);
         Ok(self.inner.borrow().now.get(key).cloned())
     }
 
@@ -234,12 +241,17 @@ impl Kv for SimKv {
         if first >= end {
             return Ok(());
         }
+        self.cache().read(first, end);
         for (key, value) in inner.now.range(first.to_vec()..end.to_vec()) {
             if !visit(key, value) {
                 break;
             }
         }
         Ok(())
+    }
+
+    fn fetcher(&self) -> Option<&dyn crate::Fetch> {
+        self.cache().is_modelled.then_some(self)
     }
 
     fn write(&mut self, ops: Vec<KvOp>) -> Result<(), KvError> {

@@ -79,6 +79,7 @@ pub struct OsdNode {
     state_copy: Bytes,
     disk_at: Option<Instant>,
     flush_at: Option<Instant>,
+    fetch_at: Option<Instant>,
     latency_mean: Duration,
     rng: Rng,
     outbox: Outbox<OsdEffect>,
@@ -108,6 +109,7 @@ impl OsdNode {
     ) -> Result<OsdNode, Refusal> {
         // Objects here are small: few would leave a larger piece.
         let store_config = StoreConfig { discard_bytes_min: 4096, ..StoreConfig::default() };
+        parts.kv.reset_cache();
         let store = match Store::mount(&mut parts.disk, parts.kv.clone(), store_config) {
             Ok(store) => store,
             Err(error) => {
@@ -115,6 +117,7 @@ impl OsdNode {
                 return Err(Refusal::Store(Box::new(parts), error));
             }
         };
+        assert_eq!(store.space_defect(), None, "the stored free space is whole");
         let config = OsdConfig { seed: rng.next_u64(), instance: rng.next_u64(), ..config };
         let mut osd =
             Osd::open(config, store, now).map_err(|error| Refusal::Osd(error.to_string()))?;
@@ -129,6 +132,7 @@ impl OsdNode {
             state_copy: parts.state_copy,
             disk_at: None,
             flush_at: None,
+            fetch_at: None,
             latency_mean,
             rng,
             outbox: Outbox::new(),
@@ -251,6 +255,17 @@ impl OsdNode {
         OsdDisk { disk: self.disk, kv: self.kv, uuid: self.uuid, state_copy: self.state_copy }
     }
 
+    /// The index forgets what it has in memory, and is slow to read from now on.
+    pub fn make_cold(&mut self) {
+        self.twin.iter_mut().for_each(|twin| twin.make_cold());
+        self.kv.make_cold();
+    }
+
+    /// The keys for which the reactor would have waited since the last call.
+    pub fn take_index_waits(&mut self) -> Vec<Vec<u8>> {
+        self.kv.take_waits()
+    }
+
     /// The disk takes so many times as long as usual.
     pub fn slow(&mut self, slowness: u32) {
         self.twin.iter_mut().for_each(|twin| twin.slow(slowness));
@@ -328,6 +343,9 @@ impl OsdNode {
         if self.flush_at.is_none() && self.kv.is_flushing() {
             self.flush_at = Some(now + self.delay() * 4);
         }
+        if self.fetch_at.is_none() && self.kv.is_fetching() {
+            self.fetch_at = Some(now + self.delay());
+        }
     }
 }
 
@@ -384,6 +402,10 @@ impl Node for OsdNode {
                 self.step(now, OsdEvent::KvFlushed { token, result }, out);
             }
         }
+        if self.fetch_at.take_if(|at| *at <= now).is_some() {
+            self.kv.complete_fetch();
+            self.step(now, OsdEvent::Tick { wall_ms }, out);
+        }
         if !self.ended && self.osd.next_deadline().is_some_and(|at| at <= now) {
             self.step(now, OsdEvent::Tick { wall_ms }, out);
         }
@@ -395,7 +417,7 @@ impl Node for OsdNode {
     fn wake_at(&self) -> Option<Instant> {
         let tick = if self.ended { None } else { self.osd.next_deadline() };
         let gathered = self.gathered_at.filter(|_| !self.ended);
-        [self.disk_at, self.flush_at, tick, gathered].into_iter().flatten().min()
+        [self.disk_at, self.flush_at, self.fetch_at, tick, gathered].into_iter().flatten().min()
     }
 
     fn map(&self) -> Option<(Epoch, u64)> {

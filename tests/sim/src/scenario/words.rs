@@ -18,6 +18,8 @@
 //! lying NODE | forgets NODE                    its flushes make nothing durable | it loses power,
 //!                                              and all since then
 //! sluggish NODE TIMES                          its disk takes so many times as long
+//! cold NODE... | unblocked NODE...             its index forgets what is in memory | its reactor
+//!                                              has not waited for a row since then
 //! skew NODE SECONDS                            its wall clock
 //! command [fails|tries] {...}                  an operator's, as JSON; $A is the number of A
 //! pg [asks] ORDER [{...}]                      to the PG's primary; with `asks` nobody waits for
@@ -139,6 +141,18 @@ impl Scenario {
                 }
             }
             ["sluggish", node, times] => self.osd(node)?.slow(number(times)?),
+            ["cold", ref nodes @ ..] => {
+                nodes.iter().try_for_each(|node| self.osd(node).map(|osd| osd.make_cold()))?;
+            }
+            ["unblocked", ref nodes @ ..] => {
+                for node in nodes {
+                    let keys = self.osd(node)?.take_index_waits();
+                    if !keys.is_empty() {
+                        let keys: Vec<Bytes> = keys.into_iter().map(Bytes::from).collect();
+                        return Err(format!("{node} has waited for the rows {keys:?}"));
+                    }
+                }
+            }
             ["skew", node, time] => {
                 let node = self.node(node)?;
                 let by: f64 = number(time)?;
