@@ -79,7 +79,7 @@ struct Driver<'a, 'b, M> {
     parts: OsdParts<'a>,
     /// `None` once it has resolved.
     shutdown: Option<Pin<&'b mut (dyn Future<Output = ()> + 'b)>>,
-    /// The waker for `shutdown` and the index's flushes.
+    /// The waker for `shutdown` and the index's flushes and fetches.
     woken: Arc<Woken>,
     effects: Outbox<OsdEffect>,
     /// The machine has asked for `Gathered`.
@@ -184,7 +184,7 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, '_, M> {
         while let Poll::Ready(done) = flushed(self) {
             self.step(OsdEvent::KvFlushed { token: done.token, result: done.result });
         }
-        if self.machine.store().kv().has_fetched(&waker) {
+        if self.parts.flushes.fetches.has_ended(&waker) {
             self.tick();
         }
         if self.shutdown.take_if(|shutdown| shutdown.as_mut().poll(cx).is_ready()).is_some() {
@@ -261,7 +261,7 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, '_, M> {
 
     fn look_at_disk(&mut self) {
         let silence = self.parts.disk.oldest_wait().unwrap_or_default();
-        let silence = silence.max(self.machine.store().kv().watch_fetches());
+        let silence = silence.max(self.parts.flushes.fetches.watch());
         if silence > DISK_SILENCE_MAX {
             let reason = format!(
                 "the disk has not answered for {} s: {}",

@@ -31,15 +31,16 @@ struct State {
     last_slow_read: Option<Instant>,
 }
 
+/// What the thread, the store and the driver share.
 #[derive(Default)]
-struct Shared {
+pub(crate) struct Fetches {
     state: Mutex<State>,
     /// The reactor asks for this with every request, so it needs no lock and no clock.
     is_slow: AtomicBool,
     is_closing: AtomicBool,
 }
 
-impl Shared {
+impl Fetches {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -52,6 +53,22 @@ impl Shared {
             self.is_slow.store(true, Relaxed);
         }
         result
+    }
+
+    /// Whether a fetch has ended. `waker` is woken at the end of each further one.
+    pub(crate) fn has_ended(&self, waker: &Waker) -> bool {
+        let mut state = self.state();
+        state.waker = Some(waker.clone());
+        !state.ended.is_empty()
+    }
+
+    /// Lets slowness expire, and returns for how long the thread has been waiting for the disk.
+    pub(crate) fn watch(&self) -> Duration {
+        let mut state = self.state();
+        if state.last_slow_read.take_if(|at| at.elapsed() > SLOW_PERIOD).is_some() {
+            self.is_slow.store(false, Relaxed);
+        }
+        state.reading_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     fn fetch(&self, db: &DB, rows: &Missing) -> Result<(), rocksdb::Error> {
@@ -82,16 +99,15 @@ fn up_to(end: &[u8]) -> ReadOptions {
 /// Dropping it waits for the thread.
 pub(super) struct Fetcher {
     db: Arc<Handle>,
-    shared: Arc<Shared>,
+    shared: Arc<Fetches>,
     /// Unbounded, but each piece of an OSD's work has at most one fetch under way.
     jobs: Option<mpsc::Sender<(u64, Vec<Missing>)>>,
     thread: Option<thread::JoinHandle<()>>,
 }
 
 impl Fetcher {
-    pub(super) fn spawn(db: Arc<Handle>) -> std::io::Result<Fetcher> {
+    pub(super) fn spawn(db: Arc<Handle>, shared: Arc<Fetches>) -> std::io::Result<Fetcher> {
         let (sender, jobs) = mpsc::channel::<(u64, Vec<Missing>)>();
-        let shared = Arc::<Shared>::default();
         let (its_db, its_shared) = (db.clone(), shared.clone());
         let work = move || {
             for (token, all) in jobs {
@@ -113,22 +129,6 @@ impl Fetcher {
     /// Runs a read that may wait for the disk, and notes whether it was slow.
     pub(super) fn timed<T>(&self, read: impl FnOnce() -> T) -> T {
         self.shared.timed(read)
-    }
-
-    /// Whether a fetch has ended. `waker` is woken at the end of each further one.
-    pub(super) fn has_ended(&self, waker: &Waker) -> bool {
-        let mut state = self.shared.state();
-        state.waker = Some(waker.clone());
-        !state.ended.is_empty()
-    }
-
-    /// Lets slowness expire, and returns for how long the thread has been waiting for the disk.
-    pub(super) fn watch(&self) -> Duration {
-        let mut state = self.shared.state();
-        if state.last_slow_read.take_if(|at| at.elapsed() > SLOW_PERIOD).is_some() {
-            self.shared.is_slow.store(false, Relaxed);
-        }
-        state.reading_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 }
 
@@ -199,7 +199,7 @@ mod tests {
         kv.flush_sync().unwrap();
         drop(kv);
 
-        let (kv, _) = RocksKv::open(dir.path(), &KvConfig::default()).unwrap();
+        let (kv, flushes) = RocksKv::open(dir.path(), &KvConfig::default()).unwrap();
         let cache = kv.fetcher().unwrap();
         let scan = || {
             let mut rows = 0;
@@ -215,7 +215,7 @@ mod tests {
             3,
             vec![Missing::Key(key(7)), Missing::Range { first: key(5000), end: key(5500) }],
         );
-        while !kv.has_fetched(std::task::Waker::noop()) {
+        while !flushes.fetches.has_ended(std::task::Waker::noop()) {
             std::thread::yield_now();
         }
         assert_eq!([cache.take_ended(), cache.take_ended()], [Some(3), None]);

@@ -43,6 +43,7 @@ pub struct KvFlushed {
 pub struct KvFlushes {
     ended: reactor::UnboundedReceiver<KvFlushed>,
     db: Weak<Handle>,
+    pub(crate) fetches: Arc<super::fetcher::Fetches>,
 }
 
 impl KvFlushes {
@@ -90,7 +91,7 @@ impl Flusher {
         let (sender, jobs) = mpsc::channel::<Job>();
         // Unbounded, but the store has at most one flush under way.
         let (report, ended) = reactor::unbounded_channel();
-        let flushes = KvFlushes { ended, db: Arc::downgrade(&db) };
+        let flushes = KvFlushes { ended, db: Arc::downgrade(&db), fetches: Arc::default() };
         let is_closing = Arc::<AtomicBool>::default();
         let mut database = Database {
             db,

@@ -53,23 +53,13 @@ impl RocksKv {
         let db = Arc::new(Handle::open(path, config, create)?);
         let (flusher, flushes) = Flusher::start(db.clone())
             .map_err(|error| KvError(format!("{}: no thread: {error}", path.display())))?;
-        let fetcher = Fetcher::spawn(db.clone())
+        let fetcher = Fetcher::spawn(db.clone(), flushes.fetches.clone())
             .map_err(|error| KvError(format!("{}: no thread: {error}", path.display())))?;
         Ok((RocksKv { flusher, fetcher, db, rows: Mutex::default() }, flushes))
     }
 
     fn rows(&self) -> MutexGuard<'_, RowCache> {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Whether a fetch of rows has ended. `waker` is woken at the end of each further one.
-    pub(crate) fn has_fetched(&self, waker: &std::task::Waker) -> bool {
-        self.fetcher.has_ended(waker)
-    }
-
-    /// For how long a fetch has been waiting for the disk. The driver calls this regularly.
-    pub(crate) fn watch_fetches(&self) -> std::time::Duration {
-        self.fetcher.watch()
     }
 
     /// Memory of what has not been flushed. It grows until the store asks for a flush.
