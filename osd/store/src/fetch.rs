@@ -118,6 +118,8 @@ impl Rehearsal {
 enum Use {
     Read,
     Write,
+    /// The clone has made all blocks shared, so the write needs their counts.
+    WriteAfterClone,
     /// A removal or a clone, neither of which reads a shard that has other users.
     Whole,
 }
@@ -160,16 +162,18 @@ impl<K: Kv> Store<K> {
     /// Reads the rows that applying the transaction would, and goes on after a miss to find more.
     pub(crate) fn touch_for_transaction(&self, transaction: &Transaction) {
         let id = |index: u32| transaction.object(index);
+        let mut write = Use::Write;
         for op in transaction.ops() {
             match op {
                 Op::Write(at) | Op::Zero(at) => {
                     let end = at.offset.saturating_add(at.length);
-                    self.touch_blocks(id(at.object), at.offset..end, Use::Write);
+                    self.touch_blocks(id(at.object), at.offset..end, write);
                 }
-                Op::Truncate(to) => self.touch_blocks(id(to.object), to.size..u64::MAX, Use::Write),
+                Op::Truncate(to) => self.touch_blocks(id(to.object), to.size..u64::MAX, write),
                 Op::Remove(of) => self.touch_blocks(id(of.object), 0..u64::MAX, Use::Whole),
                 Op::Rename(pair) => self.touch_blocks(id(pair.to), 0..u64::MAX, Use::Whole),
                 Op::Clone(pair) | Op::CloneData(pair) => {
+                    write = Use::WriteAfterClone;
                     self.touch_blocks(id(pair.from), 0..u64::MAX, Use::Whole);
                     self.touch_blocks(id(pair.to), 0..u64::MAX, Use::Whole);
                 }
@@ -212,9 +216,14 @@ impl<K: Kv> Store<K> {
                 continue;
             }
             let Ok(Some(shard)) = self.shard_copy(id, &onode, index) else { continue };
-            // Below the level of shared shards, a clone counts the references of all blocks.
-            let shares_shards = self.superblock.level().has(Feature::SharedShards);
-            if what == Use::Read || shard.shared == 0 && (what == Use::Write || shares_shards) {
+            let needs_counts = match what {
+                Use::Read => false,
+                Use::WriteAfterClone => true,
+                // Without shared shards, a clone counts the references of all blocks.
+                Use::Whole if !self.superblock.level().has(Feature::SharedShards) => true,
+                Use::Write | Use::Whole => shard.shared != 0,
+            };
+            if !needs_counts {
                 continue;
             }
 

@@ -1,6 +1,7 @@
 //! The cache of an index on a slow disk: which rows are in memory, and who has waited for others.
 
 use super::SimKv;
+use crate::index::keys::{self, ShardKey};
 use crate::{Fetch, Missing};
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -65,6 +66,13 @@ impl SimKv {
         let Some((token, rows)) = cache.fetches.pop_front() else { return };
         for missing in rows {
             match missing {
+                // The counts of one shard's generations lie in one block of a real index.
+                Missing::Key(key) if key.starts_with(keys::USERS.0) => {
+                    let first = ShardKey::parse(&key)
+                        .map(|key| ShardKey { generation: ShardKey::FIRST, ..key });
+                    let first = first.map_or(key, ShardKey::users);
+                    cache.add(first.clone(), [&first[..], &[0xff]].concat());
+                }
                 Missing::Key(key) => cache.add(key.clone(), key),
                 Missing::Range { first, end } => cache.add(first, end),
             }
