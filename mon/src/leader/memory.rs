@@ -112,6 +112,8 @@ pub(crate) struct Memory {
     /// When this leadership began.
     pub since: Instant,
     pub osds: BTreeMap<OsdId, OsdReport>,
+    /// What came with their last statistics.
+    pub stores: BTreeMap<OsdId, nacre_extension::StoreReport>,
     pub pgs: BTreeMap<PgId, PgReport>,
     /// Cumulative since this leadership began.
     pub pool_io: BTreeMap<PoolId, Io>,
@@ -164,6 +166,7 @@ impl Memory {
         Memory {
             since: now,
             osds: BTreeMap::new(),
+            stores: BTreeMap::new(),
             pgs: BTreeMap::new(),
             pool_io: BTreeMap::new(),
             reports: Reports::default(),

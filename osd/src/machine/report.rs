@@ -314,6 +314,7 @@ impl<S: ObjectStore> Osd<S> {
         core.timers.stats_sent += 1;
         let ctx = core.ctx(now, out);
         let mut shards = nacre_erasure::messages::ShardReport::default();
+        let mut store = nacre_extension::StoreReport::default();
         for pg in pgs.values_mut() {
             stats.objects += pg.info.objects;
             stats.slow_ops += pg.slow_ops(now, slow_op);
@@ -323,6 +324,9 @@ impl<S: ObjectStore> Osd<S> {
             if pg.is_primary() {
                 // Monitors drop a lower number, and a PG can be recreated within one epoch.
                 pg.report_seq = sent;
+                if let saved @ 1.. = ctx.store.saved_bytes(pg.id, pg.pg_num) {
+                    store.saved_bytes.insert(pg.id.as_u64(), saved);
+                }
                 let stat = pg.stat(&ctx);
                 stats.pgs.extend(pg.shard_stat(&ctx, &stat, &mut shards));
                 stats.pgs.push(stat);
@@ -333,6 +337,12 @@ impl<S: ObjectStore> Osd<S> {
         // Only monitors of level 3 send anchors, and only they read the other fields.
         if self.core.history.has_anchor() {
             packet = attach(attach(packet, &self.core.reach), &shards);
+        }
+        if self.core.maps.current().has(Feature::Compression) {
+            store.fragmented_permille = self.core.store.fragmented_permille();
+            packet =
+                nacre_extension::carrier::attach(packet, store, self.core.maps.current().level())
+                    .expect("the cluster's level has this field");
         }
         out.push(OsdEffect::Send { to: Address::AnyMon, packet });
     }

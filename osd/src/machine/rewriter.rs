@@ -1,6 +1,8 @@
-//! Walks the copies of PGs, and has the store rewrite their fragmented objects.
+//! Walks the copies of PGs, and has the store rewrite their fragmented objects, and compress
+//! the objects of pools that ask for that.
 //!
-//! A deep scrub nominates a PG, and an administrator can nominate all. The work is local to this OSD
+//! A deep scrub nominates a PG, and an administrator can nominate all. The PGs of a compressed pool
+//! nominate themselves. The work is local to this OSD
 //! and changes no version, so it goes on in every state of a PG. It shares the lane of the scrubs:
 //!
 //! ```text
@@ -17,13 +19,21 @@ use crate::pg::State;
 use crate::pg::shared::{Admission, Task};
 use crate::token::Purpose;
 use nacre_admin::osd_daemon::background::Defragmenting;
-use nacre_store::{OSD_META, ObjectStore, StoreError};
+use nacre_store::{Algorithm, OSD_META, ObjectStore, StoreError};
 use nacre_types::{BLOCK_U64, Instant, ObjectId, Outbox, PgId, buggify};
 use nacre_wire::Data;
 use nacre_wire::messages::LogLevel;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// An object that was written more recently would soon be fragmented again.
 const COLD_MS: u64 = 3_600_000;
+/// How often the PGs of a compressed pool are walked. A nearly full OSD cannot
+/// wait that long, because recovery brings it plain data.
+const COMPRESS_PERIOD: Duration = Duration::from_secs(6 * 3600);
+const COMPRESS_PERIOD_NEARFULL: Duration = Duration::from_secs(60);
+/// How often those PGs are looked for.
+const LOOK_PERIOD: Duration = Duration::from_secs(10);
 /// The objects that one unit looks at. Each may cost a seek in the index.
 const OBJECTS_PER_UNIT: usize = 8;
 /// The claim belongs to no PG, so that the end of an interval does not drop it.
@@ -39,12 +49,15 @@ pub(crate) struct Rewriter {
     /// An administrator waits, so neither a pause nor recent writes count.
     is_ordered: bool,
     rewritten_bytes: u64,
+    /// When each PG of a compressed pool was last nominated, and for which algorithm.
+    compressed: BTreeMap<PgId, (Instant, Algorithm)>,
+    next_look: Instant,
 }
 
 type Walk = (PgId, Option<(ObjectId, u64)>);
 
 /// Reads the rows of the next unit: the heads that it searches, and the first scattered one's clones.
-fn rehearse(store: &dyn ObjectStore, walk: &Option<Walk>, pg_num: u32) {
+fn rehearse(store: &dyn ObjectStore, walk: &Option<Walk>, pg_num: u32, with: Option<Algorithm>) {
     let Some((id, last)) = walk else { return };
     let (first, end) = ObjectId::pg_key_range(*id, pg_num);
     let from = last.as_ref().map_or(first, |(object, _)| object.key());
@@ -53,7 +66,7 @@ fn rehearse(store: &dyn ObjectStore, walk: &Option<Walk>, pg_num: u32) {
     for head in objects.iter().filter(|object| object.snap.is_head()) {
         store.rehearse_read(head, 0..u64::MAX);
         let offset = last.as_ref().filter(|last| last.0 == *head).map_or(0, |last| last.1);
-        if let Ok(Some(window)) = store.find_scattered(head, offset) {
+        if let Ok(Some(window)) = store.find_scattered(head, offset, with) {
             store.rehearse_rewrite(head, window);
         }
     }
@@ -79,8 +92,38 @@ impl<S: ObjectStore> Osd<S> {
         Defragmenting { pgs, rewritten_bytes: rewriter.rewritten_bytes }
     }
 
+    fn algorithm_of(&self, pg: PgId) -> Option<Algorithm> {
+        match self.core.maps.current().pool(pg.pool)?.compression() {
+            Some("zstd") => Some(Algorithm::Zstd),
+            Some(_) => Some(Algorithm::Lz4),
+            None => buggify("osd: compression").then_some(Algorithm::Lz4),
+        }
+    }
+
+    fn is_nearfull(&self) -> bool {
+        let used = self.core.shared.fullness.own(self.core.store.usage());
+        used >= self.core.maps.current().ratios().nearfull_permille
+    }
+
+    fn nominate_compressed(&mut self, now: Instant) {
+        let period = if self.is_nearfull() { COMPRESS_PERIOD_NEARFULL } else { COMPRESS_PERIOD };
+        let before = std::mem::take(&mut self.core.rewriter.compressed);
+        for &id in self.pgs.keys() {
+            let Some(with) = self.algorithm_of(id) else { continue };
+            let last = before.get(&id).filter(|last| last.1 == with && now < last.0 + period);
+            if last.is_none() {
+                self.core.shared.fragmented.insert(id);
+            }
+            self.core.rewriter.compressed.insert(id, last.copied().unwrap_or((now, with)));
+        }
+    }
+
     /// Looks for PGs that were nominated since the last tick.
     pub(super) fn rewrite_tick(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        if now >= self.core.rewriter.next_look {
+            self.core.rewriter.next_look = now + LOOK_PERIOD;
+            self.nominate_compressed(now);
+        }
         if self.defragmenting().pgs == 0 && buggify("store: needless rewrites") {
             self.order_rewrite(now, out);
         } else if self.core.rewriter.walk.is_none() && !self.core.shared.fragmented.is_empty() {
@@ -101,16 +144,24 @@ impl<S: ObjectStore> Osd<S> {
             core.rewriter.is_ordered = false;
             return;
         }
-        let is_ordered = core.rewriter.is_ordered;
-        let mut ctx = core.ctx(now, out);
+        // Compression is urgent where it frees space that is needed.
+        let pg = core.rewriter.walk.as_ref().map(|(id, _)| *id);
+        let is_ordered = core.rewriter.is_ordered
+            || pg.and_then(|id| self.algorithm_of(id)).is_some() && self.is_nearfull();
+        let mut ctx = self.core.ctx(now, out);
         let (Admission::Now(_), wall_ms) = (ctx.admit(CLAIM.0, CLAIM.1, is_ordered), ctx.wall_ms)
         else {
             return;
         };
 
         let walk = self.core.rewriter.walk.clone();
+        let with = walk.as_ref().and_then(|(id, _)| self.algorithm_of(*id));
         let pg_num = walk.as_ref().and_then(|(id, _)| self.pgs.get(id)).map_or(1, |pg| pg.pg_num);
-        if !self.core.ctx(now, out).unit_has_rows(CLAIM, |store| rehearse(store, &walk, pg_num)) {
+        if !self
+            .core
+            .ctx(now, out)
+            .unit_has_rows(CLAIM, |store| rehearse(store, &walk, pg_num, with))
+        {
             return;
         }
 
@@ -128,8 +179,8 @@ impl<S: ObjectStore> Osd<S> {
 
     /// Searches on from the last place. True if the store has begun to read a window.
     fn start_window(&mut self, wall_ms: u64) -> Result<bool, StoreError> {
-        let core = &mut self.core;
-        let Some((id, last)) = core.rewriter.walk.take() else { return Ok(false) };
+        let Some((id, last)) = self.core.rewriter.walk.take() else { return Ok(false) };
+        let (with, core) = (self.algorithm_of(id), &mut self.core);
         let Some(pg) = self.pgs.get(&id).filter(|pg| *pg.state() != State::Removing) else {
             return Ok(false);
         };
@@ -139,15 +190,18 @@ impl<S: ObjectStore> Osd<S> {
 
         for head in objects.iter().filter(|object| object.snap.is_head()) {
             let offset = last.as_ref().filter(|last| last.0 == *head).map_or(0, |last| last.1);
-            let Some(window) = core.store.find_scattered(head, offset)? else { continue };
             let modified_ms = load_info(&core.store, head)?.map_or(0, |info| info.modified_ms);
             if !core.rewriter.is_ordered && wall_ms < modified_ms.saturating_add(COLD_MS) {
                 continue;
             }
+            let Some(window) = core.store.find_scattered(head, offset, with)? else {
+                with.map_or(Ok(()), |with| core.store.mark_compressed(head, with))?;
+                continue;
+            };
 
             core.rewriter.walk = Some((id, Some((head.clone(), window.end))));
             let token = core.tokens.issue(Purpose::Rewrite);
-            let has_begun = core.store.begin_rewrite(token, head, window);
+            let has_begun = core.store.begin_rewrite(token, head, window, with);
             if has_begun != Ok(true) {
                 core.tokens.redeem(token);
             }

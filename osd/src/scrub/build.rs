@@ -38,7 +38,7 @@ fn mend_index(ctx: &mut PgContext<'_>, object: &ObjectId) {
 fn nominate(ctx: &mut PgContext<'_>, pg: PgId, object: &ObjectId) {
     if ctx.shared.auto_defragment.unwrap_or_else(|| ctx.map.device_class(ctx.me()) == "hdd")
         && object.snap.is_head()
-        && matches!(ctx.store.find_scattered(object, 0), Ok(Some(_)))
+        && matches!(ctx.store.find_scattered(object, 0, None), Ok(Some(_)))
     {
         ctx.shared.fragmented.insert(pg);
     }

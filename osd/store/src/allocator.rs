@@ -20,6 +20,8 @@ use std::collections::VecDeque;
 
 /// How many free ranges after the cursor are looked at for a whole run, before the whole device is.
 const LOOK_MAX: usize = 64;
+const LONG_RUN_BLOCKS: u64 = 256;
+const SAMPLED_SEGMENTS: usize = 64;
 /// Less than this, on all but the smallest devices, waits for a checkpoint that is due anyway.
 const RECLAIM_BYTES_MIN: u64 = 16 << 20;
 
@@ -207,6 +209,24 @@ impl Allocator {
     /// Whether so many blocks can be spared for a while: whoever was promised space must find it.
     pub fn can_lend(&self, count: u64) -> bool {
         self.free.total() >= count + self.soon() + self.total / 16
+    }
+
+    /// Whether so many blocks can be taken by work that then frees more.
+    pub fn can_spare(&self, count: u64) -> bool {
+        self.free.total() >= count + self.soon()
+    }
+
+    /// The share of the free space that lies in runs of less than 1 MiB, in permille. A sample of the
+    /// segments stands for all.
+    pub fn fragmented_permille(&self) -> u32 {
+        let (segments, long) =
+            (self.free.segments(), self.free.segment_blocks().min(LONG_RUN_BLOCKS));
+        let sample = segments.iter().step_by(segments.len().div_ceil(SAMPLED_SEGMENTS).max(1));
+        let lengths = sample.flat_map(Segment::runs).map(|(first, end)| u64::from(end - first));
+        let (short, all) = lengths.fold((0, 0), |(short, all), length| {
+            (short + if length < long { length } else { 0 }, all + length)
+        });
+        (1000 * short).checked_div(all).unwrap_or(0) as u32
     }
 
     /// The blocks that the index may still get. Half of the reserve stays for unsharing.

@@ -11,6 +11,7 @@ use crate::index::onode::Onode;
 use crate::index::overlay::push_run;
 use crate::index::references::{CHUNK_BLOCKS, References};
 use crate::index::shard::SHARD_BLOCKS;
+use crate::packed::{Unit, disk_blocks, is_packed};
 use crate::store::Store;
 use crate::{Kv, StoreError, meta_of};
 use bytes::Bytes;
@@ -20,6 +21,7 @@ use nacre_wire::Transaction;
 use nacre_wire::transaction::{Op, Pair};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::ops::Range;
 
 /// What a transaction under way has changed apart from its objects.
 #[derive(Default)]
@@ -32,6 +34,8 @@ pub(crate) struct Change {
     pub payload_bytes: usize,
     /// Blocks allocated less blocks freed, until an object is charged for them.
     pub blocks: i64,
+    /// The same for the blocks that compression saves.
+    pub saved: i64,
 }
 
 impl<K: Kv> Store<K> {
@@ -182,7 +186,7 @@ impl<K: Kv> Store<K> {
             Op::OmapClear(_) => self.omap_clear(&mut object)?,
             _ => {}
         }
-        self.block_usage.charge(transaction.object(index), std::mem::take(&mut change.blocks));
+        self.block_usage.settle(transaction.object(index), change);
         objects[slot] = Some(object);
         Ok(())
     }
@@ -251,7 +255,8 @@ impl<K: Kv> Store<K> {
         }
         self.drop_shards(change, object)?;
         self.omap_clear(object)?;
-        self.block_usage.removed(id, std::mem::take(&mut change.blocks));
+        self.block_usage.settle(id, change);
+        self.block_usage.removed(id, 0);
         *object = Object { dirty: true, ..Object::default() };
         Ok(())
     }
@@ -321,6 +326,7 @@ impl<K: Kv> Store<K> {
         change: &'c mut Change,
         block: u64,
     ) -> Result<&'c mut u32, StoreError> {
+        let block = disk_blocks(block).start;
         let chunk = block / CHUNK_BLOCKS;
         let references = match change.references.entry(chunk) {
             Entry::Occupied(references) => references.into_mut(),
@@ -341,14 +347,14 @@ impl<K: Kv> Store<K> {
         }
     }
 
-    /// Whether others refer to the block too.
+    /// Whether others refer to the block too, or it is packed.
     pub(crate) fn is_shared(
         &self,
         change: &mut Change,
         block: u64,
         flag: bool,
     ) -> Result<bool, StoreError> {
-        Ok(flag && *self.extra(change, block)? > 0)
+        Ok(flag && (is_packed(block) || *self.extra(change, block)? > 0))
     }
 
     /// Gives up one reference to a block; frees it if that was the last.
@@ -365,8 +371,10 @@ impl<K: Kv> Store<K> {
                 return Ok(());
             }
         }
-        change.blocks -= 1;
-        push_run(&mut self.overlay.top().freed, block, 1);
+        let Range { start, end } = disk_blocks(block);
+        change.blocks -= (end - start) as i64;
+        change.saved -= Unit::of(block).map_or(0, |(unit, _)| unit.saved_blocks());
+        push_run(&mut self.overlay.top().freed, start, end - start);
         Ok(())
     }
 }

@@ -4,6 +4,7 @@
 //! hash, so it does not matter which of them is charged. The sums are kept in memory.
 //! `space.rs` stores them, or rebuilds them at mount.
 
+use crate::apply::Change;
 use crate::omap_usage::{slice_of, slices_of};
 use nacre_types::checksum::BLOCK_U64;
 use nacre_types::{ObjectId, PgId};
@@ -13,6 +14,8 @@ use std::collections::BTreeMap;
 pub(crate) struct BlockUsage {
     /// By slice of the key space.
     pub blocks: BTreeMap<u64, i64>,
+    /// By slice, the blocks that compression saves.
+    pub saved: BTreeMap<u64, i64>,
     /// Temporary objects that recovery has cloned from another slice, which is charged for them.
     pub guests: BTreeMap<ObjectId, u64>,
     /// The slices and guests that the transaction under way has changed.
@@ -21,11 +24,15 @@ pub(crate) struct BlockUsage {
 }
 
 impl BlockUsage {
-    pub fn add(&mut self, slice: u64, blocks: i64) {
-        let sum = self.blocks.entry(slice).or_default();
-        *sum = sum.saturating_add(blocks);
-        if *sum == 0 {
-            self.blocks.remove(&slice);
+    pub fn add(&mut self, slice: u64, blocks: i64, saved: i64) {
+        for (sums, change) in [(&mut self.blocks, blocks), (&mut self.saved, saved)] {
+            if change != 0 {
+                let sum = sums.entry(slice).or_default();
+                *sum = sum.saturating_add(change);
+                if *sum == 0 {
+                    sums.remove(&slice);
+                }
+            }
         }
     }
 
@@ -33,17 +40,21 @@ impl BlockUsage {
         self.guests.get(id).copied().unwrap_or_else(|| slice_of(&id.key()))
     }
 
-    /// A change of the object has allocated `blocks` more than it has freed.
-    pub fn charge(&mut self, id: &ObjectId, blocks: i64) {
-        if blocks != 0 {
+    /// Charges the object for what a change has allocated and freed so far.
+    pub fn settle(&mut self, id: &ObjectId, change: &mut Change) {
+        self.charge(id, std::mem::take(&mut change.blocks), std::mem::take(&mut change.saved));
+    }
+
+    fn charge(&mut self, id: &ObjectId, blocks: i64, saved: i64) {
+        if blocks != 0 || saved != 0 {
             let slice = self.account(id);
-            self.add(slice, blocks);
+            self.add(slice, blocks, saved);
             self.changed.push(slice);
         }
     }
 
     pub fn removed(&mut self, id: &ObjectId, blocks: i64) {
-        self.charge(id, blocks);
+        self.charge(id, blocks, 0);
         self.changed_guests.extend(self.guests.remove_entry(id).map(|(id, _)| id));
     }
 
@@ -57,12 +68,20 @@ impl BlockUsage {
 
     pub fn renamed(&mut self, from: &ObjectId, to: &ObjectId, blocks: i64) {
         self.removed(from, blocks.saturating_neg());
-        self.charge(to, blocks);
+        self.charge(to, blocks, 0);
     }
 
     pub fn bytes(&self, pg: PgId, pg_num: u32) -> u64 {
-        let slices = self.blocks.range(slices_of(pg, pg_num));
-        let blocks = slices.fold(0_i64, |sum, (_, &blocks)| sum.saturating_add(blocks));
-        u64::try_from(blocks).unwrap_or(0).saturating_mul(BLOCK_U64)
+        bytes_of(&self.blocks, pg, pg_num)
     }
+
+    pub fn saved_bytes(&self, pg: PgId, pg_num: u32) -> u64 {
+        bytes_of(&self.saved, pg, pg_num)
+    }
+}
+
+fn bytes_of(sums: &BTreeMap<u64, i64>, pg: PgId, pg_num: u32) -> u64 {
+    let slices = sums.range(slices_of(pg, pg_num));
+    let blocks = slices.fold(0_i64, |sum, (_, &blocks)| sum.saturating_add(blocks));
+    u64::try_from(blocks).unwrap_or(0).saturating_mul(BLOCK_U64)
 }

@@ -6,6 +6,7 @@ use crate::index::onode::Onode;
 use crate::index::overlay::Layer;
 use crate::index::shard::{SHARD_BLOCKS, Shard};
 use crate::io::Purpose;
+use crate::packed::Algorithm;
 use crate::store::Store;
 use crate::write::locate;
 use crate::{
@@ -188,8 +189,9 @@ impl<K: Kv> ObjectStore for Store<K> {
         &self,
         head: &ObjectId,
         offset: u64,
+        algorithm: Option<Algorithm>,
     ) -> Result<Option<Range<u64>>, StoreError> {
-        self.scattered_window(head, offset)
+        self.scattered_window(head, offset, algorithm)
     }
 
     fn begin_rewrite(
@@ -197,12 +199,25 @@ impl<K: Kv> ObjectStore for Store<K> {
         token: u64,
         head: &ObjectId,
         window: Range<u64>,
+        algorithm: Option<Algorithm>,
     ) -> Result<bool, StoreError> {
-        self.read_for_rewrite(token, head, window)
+        self.read_for_rewrite(token, head, window, algorithm)
     }
 
     fn finish_rewrite(&mut self, token: u64, data: &Data) -> Result<u64, StoreError> {
         self.write_rewrite(token, data)
+    }
+
+    fn mark_compressed(&mut self, head: &ObjectId, with: Algorithm) -> Result<(), StoreError> {
+        self.mark_tried(head, with)
+    }
+
+    fn saved_bytes(&self, pg: PgId, pg_num: u32) -> u64 {
+        self.block_usage.saved_bytes(pg, pg_num)
+    }
+
+    fn fragmented_permille(&self) -> u32 {
+        self.allocator.fragmented_permille()
     }
 
     fn list(

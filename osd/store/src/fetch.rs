@@ -15,6 +15,7 @@ use crate::index::keys;
 use crate::index::onode::Onode;
 use crate::index::references::CHUNK_BLOCKS;
 use crate::index::shard::SHARD_BLOCKS;
+use crate::packed::disk_blocks;
 use crate::store::Store;
 use crate::{Kv, KvError};
 use bytes::Bytes;
@@ -221,14 +222,15 @@ impl<K: Kv> Store<K> {
                 Use::WriteAfterClone => true,
                 // Without shared shards, a clone counts the references of all blocks.
                 Use::Whole if !self.superblock.level().has(Feature::SharedShards) => true,
-                Use::Write | Use::Whole => shard.shared != 0,
+                Use::Write | Use::Whole => (0..SHARD_BLOCKS).any(|at| shard.is_shared(at)),
             };
             if !needs_counts {
                 continue;
             }
 
             let mapped = shard.blocks.iter().filter(|&&block| block != 0);
-            let mut chunks: Vec<u64> = mapped.map(|block| block / CHUNK_BLOCKS).collect();
+            let mut chunks: Vec<u64> =
+                mapped.map(|&block| disk_blocks(block).start / CHUNK_BLOCKS).collect();
             chunks.dedup();
             for chunk in chunks.into_iter().filter(|&chunk| self.references.get(chunk).is_none()) {
                 let _ = self.overlay.get(&self.kv, &keys::references(chunk));

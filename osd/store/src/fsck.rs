@@ -10,6 +10,7 @@ use crate::index::onode::Onode;
 use crate::index::references::{CHUNK_BLOCKS, References};
 use crate::index::shard::{SHARD_BLOCKS, Shard};
 use crate::mount::{read_identity, recover};
+use crate::packed::{UNIT_BLOCKS_MAX, block_in, disk_blocks};
 use crate::shards::decode_users;
 use crate::{DiskSync, Kv, KvError, OpenError, superblock};
 use bytes::Bytes;
@@ -299,13 +300,19 @@ impl Check {
         let mut errors = Vec::new();
         for (at, &disk_block) in shard.blocks.iter().enumerate().filter(|(_, b)| **b != 0) {
             let block = logical(key.index, at);
-            if !data.contains(&disk_block) || self.reserved.contains(&disk_block) {
+            let stored = disk_blocks(disk_block);
+            let disk_block = stored.start;
+            if !crate::space::is_in_data(&stored, &data, &self.reserved) {
                 errors.push(FsckError::OutOfRange { object: object.clone(), block, disk_block });
             }
             if block * BLOCK_U64 >= size {
                 errors.push(FsckError::BeyondEnd { object: object.clone(), block, size });
             }
-            self.blocks.add(disk_block);
+            // The first block of a unit counts its users, and the unit is the one owner of the others.
+            let is_new = self.blocks.of(disk_block) == 0;
+            stored
+                .take(if is_new { UNIT_BLOCKS_MAX } else { 1 })
+                .for_each(|it| self.blocks.add(it));
             self.report.blocks_patched += u64::from(shard.patches_of(at).next().is_some());
         }
         errors.into_iter().for_each(|e| self.error(e));
@@ -343,7 +350,7 @@ impl Check {
         let Some(object) = self.first_user(key) else { return };
         let (index, users) = (key.index, self.users_of(key).len() as u64);
         for at in 0..SHARD_BLOCKS {
-            let owners = self.blocks.of(shard.blocks[at]).max(users);
+            let owners = self.blocks.of(disk_blocks(shard.blocks[at]).start).max(users);
             if shard.blocks[at] != 0 && owners > 1 && !shard.is_shared(at) {
                 self.error(FsckError::NotMarkedShared {
                     object: object.clone(),
@@ -357,9 +364,14 @@ impl Check {
         let Some(object) = self.first_user(key) else { return };
         let index = key.index;
         for at in (0..SHARD_BLOCKS).filter(|&at| shard.blocks[at] != 0) {
-            let (disk_block, block) = (shard.blocks[at], logical(index, at));
-            let reason = match disk.read_at(disk_block * BLOCK_U64, BLOCK) {
-                Err(error) => error.to_string(),
+            let stored = disk_blocks(shard.blocks[at]);
+            let (disk_block, block) = (stored.start, logical(index, at));
+            let read = disk.read_at(disk_block * BLOCK_U64, stored.count() * BLOCK);
+            let read = read.map_err(|error| error.to_string()).and_then(|bytes| {
+                block_in(shard.blocks[at], bytes).ok_or("it does not decompress".into())
+            });
+            let reason = match read {
+                Err(reason) => reason,
                 Ok(bytes) if crc32(&bytes) != shard.crcs[at] => {
                     format!("expected {:08x}, found {:08x}", shard.crcs[at], crc32(&bytes))
                 }

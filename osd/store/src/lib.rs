@@ -29,6 +29,7 @@ mod merge;
 mod mount;
 mod object_store;
 mod omap_usage;
+mod packed;
 mod read;
 mod rewrite;
 mod shards;
@@ -56,6 +57,8 @@ pub use object_store::{
     OBJECT_INDEX, OMAP_PAGE_BYTES_MAX, OSD_META, ObjectStat, ObjectStore, StoreError, StoreEvent,
     StoreStats, Usage, meta_of,
 };
+#[doc(hidden)]
+pub use packed::Algorithm;
 #[doc(hidden)]
 pub use spill::Spill;
 pub use store::{ReplayReport, Store, StoreConfig};

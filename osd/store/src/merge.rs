@@ -4,6 +4,7 @@
 
 use crate::apply::Change;
 use crate::io::Purpose;
+use crate::packed::{block_in, disk_blocks};
 use crate::store::Store;
 use crate::write::locate;
 use crate::{DiskError, Kv, StoreError};
@@ -51,7 +52,7 @@ impl Merges {
 
     /// Disk blocks being read.
     pub fn busy(&self) -> impl Iterator<Item = u64> {
-        self.reading.values().map(|m| m.disk_block)
+        self.reading.values().flat_map(|m| disk_blocks(m.disk_block))
     }
 }
 
@@ -84,7 +85,8 @@ impl<K: Kv> Store<K> {
         self.merges.next += 1;
         let merge = self.merges.next;
         self.merges.reading.insert(merge, Merge { id: id.clone(), number, block, disk_block, crc });
-        self.io.read(Purpose::Merge { merge }, disk_block * BLOCK_U64, BLOCK);
+        let stored = disk_blocks(disk_block);
+        self.io.read(Purpose::Merge { merge }, stored.start * BLOCK_U64, stored.count() * BLOCK);
         Ok(true)
     }
 
@@ -94,7 +96,7 @@ impl<K: Kv> Store<K> {
         self.merges.known.remove(&(merge.number, merge.block));
         // What cannot be read stays patched: reads of it fail, and whoever reads repairs it from
         // another copy.
-        if let Ok(bytes) = result
+        if let Some(bytes) = result.ok().and_then(|stored| block_in(merge.disk_block, stored))
             && bytes.len() == BLOCK
             && crc32(&bytes) == merge.crc
         {
@@ -124,7 +126,7 @@ impl<K: Kv> Store<K> {
                 let crc = if good { crc } else { !crc };
                 let mut change = Change { tight: true, ..Change::default() };
                 self.write_blocks(&mut change, &mut object, merge.block, content.into(), &[crc])?;
-                self.block_usage.charge(&merge.id, change.blocks);
+                self.block_usage.settle(&merge.id, &mut change);
                 self.finish(change);
                 self.overlay.top().transactions += 1;
             }

@@ -5,6 +5,7 @@
 //! submitted before it**, committed or not: who must not show an uncommitted write keeps track of
 //! what is in flight.
 
+use crate::packed::Algorithm;
 use crate::{DiskError, KvError};
 use bytes::Bytes;
 use nacre_types::{Level, ObjectId, PgId, RangeSet};
@@ -153,12 +154,14 @@ pub trait ObjectStore {
     fn poll_fetched(&mut self) -> Option<u64> {
         None
     }
-    /// The first window of an object from `offset` on whose blocks are scattered over the disk.
+    /// The first window of an object from `offset` on whose blocks are scattered over the disk, or
+    /// are still to be tried with the algorithm.
     #[doc(hidden)]
     fn find_scattered(
         &self,
         _head: &ObjectId,
         _offset: u64,
+        _algorithm: Option<Algorithm>,
     ) -> Result<Option<Range<u64>>, StoreError> {
         Ok(None)
     }
@@ -170,6 +173,7 @@ pub trait ObjectStore {
         _token: u64,
         _head: &ObjectId,
         _window: Range<u64>,
+        _algorithm: Option<Algorithm>,
     ) -> Result<bool, StoreError> {
         Ok(false)
     }
@@ -178,6 +182,21 @@ pub trait ObjectStore {
     #[doc(hidden)]
     fn finish_rewrite(&mut self, _token: u64, _data: &Data) -> Result<u64, StoreError> {
         Ok(0)
+    }
+    /// Notes that all windows of an object have been tried with the algorithm, until its next write.
+    #[doc(hidden)]
+    fn mark_compressed(&mut self, _head: &ObjectId, _with: Algorithm) -> Result<(), StoreError> {
+        Ok(())
+    }
+    /// The bytes that compression saves in a PG.
+    #[doc(hidden)]
+    fn saved_bytes(&self, _pg: PgId, _pg_num: u32) -> u64 {
+        0
+    }
+    /// The share of the free space that lies in short runs, in permille.
+    #[doc(hidden)]
+    fn fragmented_permille(&self) -> u32 {
+        0
     }
     /// Objects whose `ObjectId::key` lies in `(after, end)`, or `[first, end)` where `after` is not
     /// itself an object; in key order, at most `entries_max`. To start at a PG's first key

@@ -6,6 +6,7 @@
 
 use crate::index::shard::Patch;
 use crate::io::Purpose;
+use crate::packed::{UNIT_BLOCKS_MAX, Unit};
 use crate::store::Store;
 use crate::write::locate;
 use crate::{DiskError, Kv, StoreError, StoreEvent};
@@ -20,7 +21,16 @@ static ZEROES: [u8; BLOCK] = [0; BLOCK];
 enum Source {
     Zeroes,
     Memory(Bytes),
-    Disk { run: usize, at: usize },
+    Disk {
+        run: usize,
+        at: usize,
+    },
+    /// `at` is the start of its unit in the run.
+    Packed {
+        run: usize,
+        at: usize,
+        address: u64,
+    },
 }
 
 #[derive(Debug)]
@@ -47,6 +57,25 @@ struct Read {
     runs: Vec<Run>,
     outstanding: usize,
     error: Option<DiskError>,
+}
+
+impl Read {
+    /// Has a unit read, unless it already is. Returns its run, and its offset there.
+    fn cover(&mut self, unit: Unit) -> (usize, usize) {
+        let end = unit.first + unit.stored;
+        let fits = |run: &Run| run.first <= unit.first && end <= run.first + run.count;
+        // Overwritten blocks may lie between two of one unit.
+        let mut recent = self.runs.iter().enumerate().rev().take(UNIT_BLOCKS_MAX);
+        let index =
+            recent.find(|(_, run)| fits(run)).map(|(index, _)| index).unwrap_or_else(|| {
+                match self.runs.last_mut() {
+                    Some(run) if run.first + run.count == unit.first => run.count += unit.stored,
+                    _ => self.runs.push(Run { first: unit.first, count: unit.stored, bytes: None }),
+                }
+                self.runs.len() - 1
+            });
+        (index, (unit.first - self.runs[index].first) as usize * BLOCK)
+    }
 }
 
 /// Reads under way.
@@ -143,13 +172,19 @@ impl<K: Kv> Store<K> {
                 Source::Zeroes
             } else if let Some(bytes) = self.in_memory(disk_block) {
                 Source::Memory(bytes)
+            } else if let Some((unit, _)) = Unit::of(disk_block) {
+                let (run, at) = read.cover(unit);
+                Source::Packed { run, at, address: disk_block }
             } else {
                 match read.runs.last_mut() {
                     Some(run)
                         if run.first + run.count == disk_block
                             && matches!(
                                 read.pieces.last(),
-                                Some(Piece { source: Source::Disk { .. }, .. })
+                                Some(Piece {
+                                    source: Source::Disk { .. } | Source::Packed { .. },
+                                    ..
+                                })
                             ) =>
                     {
                         run.count += 1;
@@ -210,9 +245,13 @@ fn assemble(read: &Read) -> Result<Data, StoreError> {
     // One run from the disk without patches is handed on as it came.
     let plain = read.runs.len() == 1
         && read.runs[0].count as usize == read.pieces.len()
-        && read.pieces.iter().all(|p| p.patches.is_empty());
+        && read
+            .pieces
+            .iter()
+            .all(|p| p.patches.is_empty() && !matches!(p.source, Source::Packed { .. }));
     let mut out = BytesMut::with_capacity(if plain { 0 } else { read.length });
     let mut single = None;
+    let mut unpacked: Option<(Unit, Bytes)> = None;
     for (at, piece) in read.pieces.iter().enumerate() {
         let block = read.offset / BLOCK_U64 + at as u64;
         let bad = || StoreError::Checksum { object: read.id.to_string(), block };
@@ -225,8 +264,20 @@ fn assemble(read: &Read) -> Result<Data, StoreError> {
                 let bytes = read.runs[*run].bytes.as_ref().expect("all runs have come");
                 bytes.slice(*at..*at + BLOCK)
             }
+            Source::Packed { run, at, address } => {
+                let (unit, position) = Unit::of(*address).expect("it is packed");
+                let all = match unpacked.take().filter(|last| last.0 == unit) {
+                    Some((_, all)) => all,
+                    None => {
+                        let bytes = read.runs[*run].bytes.as_ref().expect("all runs have come");
+                        unit.unpack(&bytes[*at..*at + unit.stored as usize * BLOCK])
+                            .ok_or_else(bad)?
+                    }
+                };
+                unpacked.insert((unit, all)).1.slice(position * BLOCK..(position + 1) * BLOCK)
+            }
         };
-        let from_disk = matches!(piece.source, Source::Disk { .. });
+        let from_disk = matches!(piece.source, Source::Disk { .. } | Source::Packed { .. });
         let changed = !piece.patches.is_empty();
         let partial = from != 0 || to != BLOCK;
         // Memory was verified before it got here, but a fresh checksum must not bless what has

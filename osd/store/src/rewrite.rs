@@ -1,4 +1,4 @@
-//! Moves the scattered blocks of an object into one run, a window at a time.
+//! Moves the scattered blocks of an object into one run, a window at a time, and may compress them.
 //!
 //! ```text
 //!   find a window -> plan -> read it -> plan again -> write the copy, and switch all users of
@@ -9,17 +9,20 @@
 //! No reader sees a change. Checksums are carried over, the object's clones go on sharing what they
 //! shared, and the old blocks pass through the quarantine like any that a write frees.
 
+mod compress;
+
 use crate::apply::{Change, shard_count};
 use crate::index::cache::Object;
 use crate::index::keys::ShardKey;
 use crate::index::onode::Onode;
 use crate::index::shard::SHARD_BLOCKS;
+use crate::packed::{Algorithm, Unit, disk_blocks, is_packed};
 use crate::store::Store;
 use crate::write::locate;
 use crate::{Kv, ObjectStore as _, StoreError};
-use bytes::BytesMut;
+use compress::Layout;
 use nacre_types::checksum::{BLOCK, BLOCK_U64, crc32};
-use nacre_types::{ObjectId, SnapId, buggify, mutant, reached};
+use nacre_types::{Feature, ObjectId, SnapId, buggify, mutant, reached};
 use nacre_wire::{Data, Transaction};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -41,6 +44,7 @@ pub(crate) struct Rewrite {
     head: ObjectId,
     blocks: Range<u64>,
     needs_gain: bool,
+    algorithm: Option<Algorithm>,
 }
 
 /// A logical block that can move, and the members of the family that map it.
@@ -49,29 +53,45 @@ struct Move {
     from: u64,
     crc: u32,
     users: Vec<usize>,
+    /// The number of their shards, which is that of the references that move.
+    shards: u32,
+}
+
+/// What can move in a window, and what that would gain.
+#[derive(Default)]
+struct Plan {
+    moves: Vec<Move>,
+    /// The disk blocks that would become free.
+    freed: u64,
+    is_less_scattered: bool,
 }
 
 /// The head and its clones, taken out of the cache. The head is the first.
 type Family = Vec<(ObjectId, Box<Object>)>;
 
 /// The number of separate reads that these disk blocks take. Holes are left out.
-fn runs(disk_blocks: impl IntoIterator<Item = u64>) -> usize {
-    let mut next = 0;
-    let mapped = disk_blocks.into_iter().filter(|&block| block != 0);
-    mapped.filter(|&block| std::mem::replace(&mut next, block + 1) != block).count()
+fn runs(addresses: impl IntoIterator<Item = u64>) -> usize {
+    let (mut last, mut count) = (0..0, 0);
+    for blocks in addresses.into_iter().filter(|&address| address != 0).map(disk_blocks) {
+        count += usize::from(blocks != last && blocks.start != last.end);
+        last = blocks;
+    }
+    count
 }
 
 impl<K: Kv> Store<K> {
-    /// The bytes of the first scattered window that begins at `offset` or later.
+    /// The bytes of the first window from `offset` on that is scattered, or that may compress.
     pub(crate) fn scattered_window(
         &self,
         id: &ObjectId,
         offset: u64,
+        algorithm: Option<Algorithm>,
     ) -> Result<Option<Range<u64>>, StoreError> {
         let onode = self.with_onode(id, Onode::default(), Onode::clone)?;
         let size = onode.size;
         let runs_max = if buggify(NEEDLESS) { 0 } else { RUNS_MAX };
-        if size <= runs_max as u64 * BLOCK_U64 {
+        let compresses = self.allowed(algorithm).is_some_and(|it| onode.compression != it as u32);
+        if size <= if compresses { 1 } else { runs_max as u64 } * BLOCK_U64 {
             return Ok(None);
         }
 
@@ -82,11 +102,15 @@ impl<K: Kv> Store<K> {
             for index in first..(first + WINDOW_SHARDS).min(shard_count(size)) {
                 blocks.extend(self.shard_copy(id, &onode, index)?.iter().flat_map(|it| it.blocks));
             }
-            if runs(blocks) > runs_max {
+            if compresses && compress::may_shrink(&blocks) || runs(blocks) > runs_max {
                 return Ok(Some(window * window_bytes..size.min((window + 1) * window_bytes)));
             }
         }
         Ok(None)
+    }
+
+    fn allowed(&self, algorithm: Option<Algorithm>) -> Option<Algorithm> {
+        algorithm.filter(|_| self.superblock.level().has(Feature::Compression))
     }
 
     /// Starts to read a window, unless nothing would be gained.
@@ -95,12 +119,17 @@ impl<K: Kv> Store<K> {
         token: u64,
         head: &ObjectId,
         bytes: Range<u64>,
+        algorithm: Option<Algorithm>,
     ) -> Result<bool, StoreError> {
         // Whole blocks, because the last one's checksum also covers the zeroes after the end.
         let blocks = bytes.start / BLOCK_U64..bytes.end.div_ceil(BLOCK_U64);
-        let rewrite =
-            Rewrite { head: head.clone(), blocks: blocks.clone(), needs_gain: !buggify(NEEDLESS) };
-        if self.failed || self.with_plan(&rewrite, |_, _, moves| moves.is_empty())? {
+        let rewrite = Rewrite {
+            head: head.clone(),
+            blocks: blocks.clone(),
+            needs_gain: !buggify(NEEDLESS),
+            algorithm: self.allowed(algorithm),
+        };
+        if self.failed || self.with_plan(&rewrite, |_, _, plan| plan.moves.is_empty())? {
             return Ok(false);
         }
         self.rewrite = Some(rewrite);
@@ -127,7 +156,8 @@ impl<K: Kv> Store<K> {
             &data.bytes[at..at + BLOCK]
         };
 
-        let moved = self.with_plan(&rewrite, |store, family, mut moves| {
+        let moved = self.with_plan(&rewrite, |store, family, mut plan| {
+            let moves = &mut plan.moves;
             if mutant!(RewriteUndoesWrite) {
                 moves.iter_mut().for_each(|one| one.crc = crc32(bytes_of(one)));
             }
@@ -135,15 +165,21 @@ impl<K: Kv> Store<K> {
             if moves.is_empty() || moves.iter().any(|one| crc32(bytes_of(one)) != one.crc) {
                 return Ok(0);
             }
-            let Some(first) = store.allocator.run(moves.len() as u64) else { return Ok(0) };
+
+            let layout = Layout::of(rewrite.algorithm, moves.iter().map(bytes_of));
+            let is_smaller = layout.blocks() <= plan.freed - plan.freed.div_ceil(8);
+            let is_better = plan.is_less_scattered && layout.blocks() <= plan.freed;
+            if !is_smaller && !is_better && rewrite.needs_gain {
+                return Ok(0);
+            }
+            let Some(first) = store.allocator.run(layout.blocks()) else { return Ok(0) };
 
             if store.overlay.top().record_bytes() > store.record_bytes_max() {
                 store.overlay.push_layer();
             }
-            let mut bytes = BytesMut::with_capacity(moves.len() * BLOCK);
-            moves.iter().for_each(|one| bytes.extend_from_slice(bytes_of(one)));
-            store.write_run(first, bytes.freeze(), moves.iter().map(|one| one.crc).collect());
-            store.switch_users(family, &moves, first)?;
+            store.switch_users(family, moves, &layout.addresses(first))?;
+            let crcs = layout.bytes.chunks(BLOCK).map(crc32).collect();
+            store.write_run(first, layout.bytes.into(), crcs);
 
             let layer = store.overlay.top();
             layer.transactions += 1;
@@ -162,25 +198,40 @@ impl<K: Kv> Store<K> {
         &mut self,
         family: &mut Family,
         moves: &[Move],
-        first: u64,
+        addresses: &[u64],
     ) -> Result<(), StoreError> {
         let mut change = Change::default();
-        for (one, to) in moves.iter().zip(first..) {
+        for (one, &to) in moves.iter().zip(addresses) {
             let (index, at) = locate(one.block);
             // Only here does a shared shard change, in the cached copy of each of its users.
             for &user in &one.users {
                 let object = &mut family[user].1;
                 let shard = self.shard(object, index)?;
                 (shard.blocks[at], shard.crcs[at]) = (to, one.crc);
+                shard.shared |= u64::from(one.users.len() > 1) << at;
                 object.dirty_shards.insert(index);
             }
             if one.users.len() > 1 {
                 reached("rewrite: a shared block moves");
-                let extra = std::mem::take(self.extra(&mut change, one.from)?);
-                *self.extra(&mut change, to)? = extra;
             }
-            self.release(&mut change, one.from, false)?;
+
+            // The first reference to a plain block or to a unit is not counted.
+            let unit = Unit::of(to);
+            let is_first = unit.is_none_or(|(_, position)| position == 0);
+            if is_first {
+                change.blocks += disk_blocks(to).count() as i64;
+                change.saved += unit.map_or(0, |(unit, _)| unit.saved_blocks());
+            }
+            if one.shards > u32::from(is_first) {
+                *self.extra(&mut change, to)? += one.shards - u32::from(is_first);
+            }
+
+            let is_counted = one.shards > 1 || is_packed(one.from);
+            for _ in 0..one.shards {
+                self.release(&mut change, one.from, is_counted)?;
+            }
         }
+        self.block_usage.settle(&family[0].0, &mut change);
         self.finish(change);
         Ok(())
     }
@@ -189,13 +240,13 @@ impl<K: Kv> Store<K> {
     fn with_plan<T>(
         &mut self,
         rewrite: &Rewrite,
-        act: impl FnOnce(&mut Self, &mut Family, Vec<Move>) -> T,
+        act: impl FnOnce(&mut Self, &mut Family, Plan) -> T,
     ) -> Result<T, StoreError> {
         let mut family = Family::new();
         let plan = self
             .load_family(&rewrite.head, &mut family)
             .and_then(|()| self.plan_moves(rewrite, &mut family));
-        let result = plan.map(|moves| act(self, &mut family, moves));
+        let result = plan.map(|plan| act(self, &mut family, plan));
         family.into_iter().for_each(|(id, object)| self.close(&id, object));
         self.cache.evict();
         result
@@ -238,10 +289,11 @@ impl<K: Kv> Store<K> {
         Ok(whole)
     }
 
-    fn plan_moves(&self, rewrite: &Rewrite, family: &mut Family) -> Result<Vec<Move>, StoreError> {
+    fn plan_moves(&self, rewrite: &Rewrite, family: &mut Family) -> Result<Plan, StoreError> {
         let (mut moves, mut before, mut after) = (Vec::new(), Vec::new(), Vec::new());
         // It only caches the reference counts, and is dropped.
         let mut counts = Change::default();
+        let (mut unmoved, mut freed) = (BTreeMap::new(), 0);
         let (mut groups, mut groups_index) = (Vec::new(), None);
         for block in rewrite.blocks.clone() {
             let (index, at) = locate(block);
@@ -250,8 +302,9 @@ impl<K: Kv> Store<K> {
             if from == 0 {
                 continue;
             }
+            // A unit keeps its other users by its count, so any number of its references may move.
             let references = match shard.is_shared(at) {
-                true => 1 + *self.extra(&mut counts, from)? as usize,
+                true => 1 + *self.extra(&mut counts, from)?,
                 false => 1,
             };
 
@@ -273,9 +326,16 @@ impl<K: Kv> Store<K> {
 
             // A block stays if an object outside the family maps it too, or if a merge is to read it.
             before.push(from);
-            if (shards == references || mutant!(RewriteMissesUser) && shards > 0) && !is_patched {
-                after.push(u64::MAX / 2 + moves.len() as u64);
-                moves.push(Move { block, from, crc, users });
+            let is_whole = match is_packed(from) {
+                true => rewrite.algorithm.is_some() && users.contains(&0),
+                false => shards == references || mutant!(RewriteMissesUser) && shards > 0,
+            };
+            if is_whole && !is_patched {
+                let left = unmoved.entry(disk_blocks(from).start).or_insert(references);
+                *left = left.saturating_sub(shards);
+                freed += if *left == 0 { disk_blocks(from).count() as u64 } else { 0 };
+                after.push((1 << 60) + moves.len() as u64);
+                moves.push(Move { block, from, crc, users, shards });
             } else {
                 after.push(from);
             }
@@ -285,9 +345,15 @@ impl<K: Kv> Store<K> {
             object.shards.range(locate(rewrite.blocks.start).0..).take(WINDOW_SHARDS as usize)
         });
         let record_bytes: usize = shards.map(|(_, shard)| shard.encode().len()).sum();
-        let is_worthwhile = (2 * runs(after) <= runs(before) || !rewrite.needs_gain)
-            && record_bytes as u64 <= self.record_bytes_max()
-            && self.allocator.can_lend(moves.len() as u64);
-        Ok(if is_worthwhile { moves } else { Vec::new() })
+        let is_less_scattered = 2 * runs(after) <= runs(before);
+        let sources: Vec<u64> = moves.iter().map(|one| one.from).collect();
+        let may_shrink = rewrite.algorithm.is_some() && compress::may_shrink(&sources);
+
+        // Compression frees space, so it goes on where the disk has no more to spare for order.
+        let count = moves.len() as u64;
+        let is_worthwhile = record_bytes as u64 <= self.record_bytes_max()
+            && ((is_less_scattered || !rewrite.needs_gain) && self.allocator.can_lend(count)
+                || may_shrink && self.allocator.can_spare(count));
+        Ok(if is_worthwhile { Plan { moves, freed, is_less_scattered } } else { Plan::default() })
     }
 }

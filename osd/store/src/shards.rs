@@ -74,8 +74,13 @@ impl<K: Kv> Store<K> {
         object: &'a mut Object,
         index: u32,
     ) -> Result<&'a mut Shard, StoreError> {
-        if object.dirty_shards.insert(index) && has_family(object) {
-            self.unshare(change, object, index)?;
+        if object.dirty_shards.insert(index) {
+            if object.onode.as_ref().is_some_and(|onode| onode.compression != 0) {
+                onode(object).compression = 0;
+            }
+            if has_family(object) {
+                self.unshare(change, object, index)?;
+            }
         }
         self.shard(object, index)
     }

@@ -93,6 +93,12 @@ fn data_area(superblock: &Superblock) -> Range<u64> {
     first..first + superblock.data_blocks
 }
 
+/// Whether objects may use all of these blocks.
+pub(crate) fn is_in_data(blocks: &Range<u64>, data: &Range<u64>, reserved: &Range<u64>) -> bool {
+    let is_reserved = blocks.start < reserved.end && reserved.start < blocks.end;
+    data.start <= blocks.start && blocks.end <= data.end && !is_reserved
+}
+
 /// The free map of a store without objects.
 fn unused(superblock: &Superblock, reserved: &Range<u64>) -> FreeMap {
     let mut free = FreeMap::used(data_area(superblock).end);
@@ -125,7 +131,9 @@ impl<K: Kv> Store<K> {
         let mut value = Vec::with_capacity(12);
         put_varint(&mut value, blocks.cast_unsigned());
         put_varint(&mut value, omap_bytes);
-        let value = (blocks != 0 || omap_bytes != 0).then(|| value.into());
+        let saved = self.block_usage.saved.get(&slice).copied().unwrap_or(0);
+        put_varint(&mut value, saved.cast_unsigned());
+        let value = (blocks != 0 || omap_bytes != 0 || saved != 0).then(|| value.into());
         self.overlay.top().put(keys::row(keys::SUMS, slice), value);
     }
 

@@ -1,6 +1,7 @@
 //! The store as a whole, over the crash-faulting models.
 
 mod block_usage;
+mod compression;
 mod costs;
 mod crashes;
 mod discards;

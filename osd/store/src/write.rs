@@ -11,6 +11,7 @@ use crate::index::cache::Object;
 use crate::index::overlay::{Direct, push_run};
 use crate::index::shard::{Patch, SHARD_BLOCKS};
 use crate::io::Purpose;
+use crate::packed::{block_in, disk_blocks, is_packed};
 use crate::store::Store;
 use crate::{Kv, StoreError};
 use bytes::Bytes;
@@ -210,7 +211,12 @@ impl<K: Kv> Store<K> {
 
     /// A block's bytes, if they need not be read from the disk.
     pub(crate) fn in_memory(&self, block: u64) -> Option<Bytes> {
-        self.overlay.block(block).or_else(|| self.deferred.get(block))
+        if !is_packed(block) {
+            return self.overlay.block(block).or_else(|| self.deferred.get(block));
+        }
+        // A unit is written in one piece, and never through the journal.
+        let stored = disk_blocks(block).map(|block| self.overlay.block(block));
+        block_in(block, stored.collect::<Option<Vec<Bytes>>>()?.concat().into())
     }
 
     pub(crate) fn zero(

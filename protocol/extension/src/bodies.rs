@@ -51,6 +51,17 @@ pub struct Reach {
     pub detours: Vec<u32>,
 }
 
+/// What an OSD's store says about its space, beyond `OsdStats`.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct StoreReport {
+    /// The bytes that compression saves in each PG that the OSD leads.
+    #[prost(btree_map = "uint64, uint64", tag = "1")]
+    pub saved_bytes: BTreeMap<u64, u64>,
+    /// The share of the free space that lies in runs of less than 1 MiB.
+    #[prost(uint32, tag = "2")]
+    pub fragmented_permille: u32,
+}
+
 /// What is wrong with the link to a peer, from the least to the most severe.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum LinkState {

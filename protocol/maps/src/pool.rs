@@ -102,6 +102,14 @@ impl Pool {
         self.options.get(name).is_some_and(|value| value == "true")
     }
 
+    /// The algorithm with which OSDs compress the pool's data: `lz4` or `zstd`.
+    #[doc(hidden)]
+    pub fn compression(&self) -> Option<&str> {
+        let option = |name: &str| self.options.get(name).map(String::as_str);
+        let is_on = matches!(option("compression_mode"), Some("aggressive" | "force"));
+        is_on.then(|| option("compression_algorithm").unwrap_or("lz4"))
+    }
+
     /// An option in seconds, at most ten years. `None` if it is unset, or 0 as in Ceph.
     pub fn seconds_option(&self, name: &str) -> Option<u64> {
         let seconds: u64 = self.options.get(name)?.parse().ok()?;

@@ -42,5 +42,7 @@ fn difference(stored: &Space, truth: &Space) -> Option<String> {
             if ours.0 == true_one.0 { ours.1.min(true_one.1) } else { ours.0.min(true_one.0) };
         return Some(format!("its map of free space is wrong about block {block}"));
     }
-    (stored.omaps.bytes != truth.omaps.bytes).then(|| "its sums of omap bytes are wrong".into())
+    let saved = |space: &Space| space.blocks.saved.values().sum::<i64>();
+    (stored.omaps.bytes != truth.omaps.bytes || saved(stored) != saved(truth))
+        .then(|| "the sums in its map of free space are wrong".into())
 }

@@ -12,7 +12,7 @@
 //! R block/64             reference counts of shared blocks
 //! S number shard [gen]   extent map shard
 //! T number shard [gen]   the users of that shard beyond the first
-//! U slice                blocks and omap bytes of a slice of the key space
+//! U slice                blocks, omap bytes and saved blocks of a slice of the key space
 //! ```
 //!
 //! Numbers are big-endian and never reused: what lies under a dead number is garbage whatever order

@@ -30,7 +30,7 @@ pub(crate) struct Onode {
     /// How the data is laid out: zero is plain replication; erasure-coded layouts will have ids.
     #[prost(uint32, tag = "6")]
     pub layout: u32,
-    /// Reserved: compression algorithm.
+    /// The algorithm with which the rewriter has tried all of the data. A write resets it to zero.
     #[prost(uint32, tag = "7")]
     pub compression: u32,
     /// Reserved: id of the key the data is encrypted with.

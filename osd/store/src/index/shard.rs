@@ -10,6 +10,7 @@
 //! crcs of the mapped blocks, shared bits, patches.
 
 use crate::codec::{Reader, put_bytes, put_u32, put_varint};
+use crate::packed::{is_packed, is_valid_run};
 use bytes::Bytes;
 use nacre_types::checksum::{BLOCK, crc32};
 
@@ -39,7 +40,8 @@ impl Patch {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Shard {
-    /// Disk block of each logical block; zero is a hole (block zero is the superblock's).
+    /// Disk block of each logical block; zero is a hole (block zero is the superblock's). A
+    /// compressed block has the address that `packed.rs` describes.
     pub blocks: [u64; SHARD_BLOCKS],
     pub crcs: [u32; SHARD_BLOCKS],
     /// Blocks that may be referenced from elsewhere: ask the reference counts.
@@ -71,7 +73,7 @@ impl Shard {
 
     /// Whether the block at position `at` may have other owners: the reference counts know.
     pub fn is_shared(&self, at: usize) -> bool {
-        self.shared >> at & 1 == 1
+        self.shared >> at & 1 == 1 || is_packed(self.blocks[at])
     }
 
     /// The patches over the block at position `at`, in the order in which they are laid over it.
@@ -157,7 +159,7 @@ impl Shard {
                 || length == 0
                 || start + length > SHARD_BLOCKS
                 || first == 0
-                || first > BLOCK_MAX
+                || first > BLOCK_MAX && !is_valid_run(first, length)
             {
                 return None;
             }

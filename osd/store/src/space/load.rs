@@ -122,7 +122,7 @@ impl Space {
             let mut reader = Reader::new(Bytes::copy_from_slice(value));
             let (slice, blocks, bytes) =
                 (keys::parse_number(key)?, reader.varint()?, reader.varint()?);
-            self.blocks.add(slice, blocks.cast_signed());
+            self.blocks.add(slice, blocks.cast_signed(), reader.varint()?.cast_signed());
             self.omaps.bytes.extend((bytes > 0).then_some((slice, bytes)));
             (reader.remaining() == 0).then_some(())
         })?;

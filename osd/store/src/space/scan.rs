@@ -1,12 +1,13 @@
 //! Rebuilds the free space and the sums from all extent maps and onodes.
 
 use super::load::read_guests;
-use super::{Keeper, Space, data_area, unused};
+use super::{Keeper, Space, data_area, is_in_data, unused};
 use crate::block_usage::BlockUsage;
 use crate::index::keys::{self, ShardKey};
 use crate::index::overlay::push_run;
 use crate::index::shard::{SHARD_BLOCKS, Shard};
 use crate::omap_usage::{OmapUsage, slice_of};
+use crate::packed::{Unit, disk_blocks};
 use crate::shards::decode_users;
 use crate::{Kv, OpenError, Superblock};
 use bytes::Bytes;
@@ -21,24 +22,34 @@ pub(crate) fn scan<K: Kv>(
 ) -> Result<Space, OpenError> {
     let (mut free, data) = (unused(superblock, reserved), data_area(superblock));
     let total = free.total();
-    // By the number in a shard's key, the blocks that the onodes count more than once.
-    let mut repeated: BTreeMap<u64, u64> = BTreeMap::new();
+    // By the number in a shard's key, the blocks that the onodes count although they take no space
+    // of their own, and those that compression saves.
+    let mut repeated: BTreeMap<u64, i64> = BTreeMap::new();
+    let mut saved: BTreeMap<u64, i64> = BTreeMap::new();
     let mut patches: BTreeSet<(ShardKey, u8)> = BTreeSet::new();
 
     each_row(kv, keys::SHARDS, |key, value| {
         let shard = Shard::decode(value).ok_or_else(|| format!("{key} does not decode"))?;
-        let mut runs = Vec::new();
-        for &block in shard.blocks.iter().filter(|&&block| block != 0) {
-            if !data.contains(&block) || reserved.contains(&block) {
-                return Err(format!("{key} maps block {block}, outside the data"));
+        let (mut runs, mut new) = (Vec::new(), 0);
+        for &address in shard.blocks.iter().filter(|&&address| address != 0) {
+            let blocks = disk_blocks(address);
+            if !is_in_data(&blocks, &data, reserved) {
+                return Err(format!("{key} maps block {}, outside the data", blocks.start));
             }
-            push_run(&mut runs, block, 1);
+            match Unit::of(address) {
+                None => push_run(&mut runs, address, 1),
+                Some((unit, _)) if free.set(blocks, false) > 0 => {
+                    new += unit.stored;
+                    *saved.entry(key.number).or_default() += unit.saved_blocks();
+                }
+                Some(_) => {}
+            }
         }
 
-        let new: u64 =
-            runs.iter().map(|&(first, count)| free.set(first..first + count, false)).sum();
-        let seen = u64::from(shard.mapped().count_ones()) - new;
-        if seen > 0 {
+        new +=
+            runs.iter().map(|&(first, count)| free.set(first..first + count, false)).sum::<u64>();
+        let seen = i64::from(shard.mapped().count_ones()) - new as i64;
+        if seen != 0 {
             *repeated.entry(key.number).or_default() += seen;
         }
         patches.extend(shard.patches.iter().map(|patch| (key, patch.block)));
@@ -50,7 +61,8 @@ pub(crate) fn scan<K: Kv>(
         let (shard, others) = shard
             .zip(decode_users(value))
             .ok_or_else(|| format!("the users of {key} are wrong"))?;
-        *repeated.entry(key.number).or_default() += others * u64::from(shard.mapped().count_ones());
+        *repeated.entry(key.number).or_default() +=
+            others as i64 * i64::from(shard.mapped().count_ones());
         Ok(())
     })?;
 
@@ -61,9 +73,9 @@ pub(crate) fn scan<K: Kv>(
     let omaps = OmapUsage::load(kv, superblock.level(), |object_key, onode| {
         // All members of a family are charged to one slice, so the first may take the correction.
         let number = onode.shard_number();
-        let own = onode.blocks.wrapping_sub(repeated.remove(&number).unwrap_or(0));
+        let own = onode.blocks.cast_signed().wrapping_sub(repeated.remove(&number).unwrap_or(0));
         let slice = guests.get(object_key).copied().unwrap_or_else(|| slice_of(object_key));
-        blocks.add(slice, own.cast_signed());
+        blocks.add(slice, own, saved.remove(&number).unwrap_or(0));
 
         let first = (ShardKey { number, index: 0, generation: 0 }, 0);
         for &(key, at) in patches.range(first..).take_while(|patch| patch.0.number == number) {

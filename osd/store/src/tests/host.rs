@@ -34,6 +34,8 @@ pub struct Host {
     pub failed: Option<StoreError>,
     /// What reads under way must return, though the object may change meanwhile.
     pub awaited: BTreeMap<u64, (u64, Vec<u8>)>,
+    /// What rewrites compress with.
+    pub algorithm: Option<crate::Algorithm>,
     next_read: u64,
 }
 
@@ -72,6 +74,7 @@ impl Host {
             reads: BTreeMap::new(),
             failed: None,
             awaited: BTreeMap::new(),
+            algorithm: None,
             next_read: 1 << 40,
         };
         host.mount();
@@ -174,7 +177,11 @@ impl Host {
         head: &ObjectId,
         window: std::ops::Range<u64>,
     ) -> Option<Result<Data, StoreError>> {
-        self.store().begin_rewrite(REWRITE, head, window).unwrap().then(|| self.await_read(REWRITE))
+        let algorithm = self.algorithm;
+        self.store()
+            .begin_rewrite(REWRITE, head, window, algorithm)
+            .unwrap()
+            .then(|| self.await_read(REWRITE))
     }
 
     pub fn finish_rewrite(&mut self, data: &Data) -> u64 {
@@ -362,6 +369,10 @@ impl Host {
 pub fn random_data(rng: &mut Rng, offset: u64, length: u64) -> Data {
     let mut bytes = vec![0; length as usize];
     rng.fill(&mut bytes);
+    // Half of the writes compress.
+    if bytes.first().is_some_and(|first| first % 2 == 0) {
+        bytes.chunks_mut(64).for_each(|piece| piece.iter_mut().skip(20).for_each(|byte| *byte = 0));
+    }
     Data::checksummed(offset, bytes.into())
 }
 

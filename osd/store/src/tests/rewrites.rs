@@ -1,7 +1,7 @@
 //! Scattered blocks move into one run, and no reader or crash can tell.
 
 use super::host::{Host, PG, capacity, object, random_data};
-use crate::ObjectStore as _;
+use crate::{Algorithm, ObjectStore as _};
 use nacre_types::{ObjectId, SnapId};
 use nacre_wire::{Data, Transaction};
 
@@ -28,12 +28,12 @@ fn aged(seed: u64) -> (Host, ObjectId) {
 }
 
 fn is_scattered(host: &mut Host, head: &ObjectId) -> bool {
-    host.store().find_scattered(head, 0).unwrap().is_some()
+    host.store().find_scattered(head, 0, None).unwrap().is_some()
 }
 
-fn rewrite_all(host: &mut Host, head: &ObjectId) -> u64 {
-    let (mut offset, mut moved) = (0, 0);
-    while let Some(window) = host.store().find_scattered(head, offset).unwrap() {
+pub fn rewrite_all(host: &mut Host, head: &ObjectId) -> u64 {
+    let (mut offset, mut moved, algorithm) = (0, 0, host.algorithm);
+    while let Some(window) = host.store().find_scattered(head, offset, algorithm).unwrap() {
         offset = window.end;
         if let Some(data) = host.read_for_rewrite(head, window) {
             moved += host.finish_rewrite(&data.unwrap());
@@ -118,7 +118,10 @@ fn rewrites_among_random_transactions_and_crashes_change_nothing() {
         let mut host = Host::either(seed, capacity());
         for _ in 0..60 {
             let head = object(2 * host.rng.below(2));
-            let window = host.store().find_scattered(&head, 0).unwrap();
+            let algorithm =
+                [None, Some(Algorithm::Lz4), Some(Algorithm::Zstd)][host.rng.below(3) as usize];
+            host.algorithm = algorithm;
+            let window = host.store().find_scattered(&head, 0, algorithm).unwrap();
             let data = window.and_then(|window| host.read_for_rewrite(&head, window));
             if data.is_none() || host.rng.chance(1, 3) {
                 let t = host.random_transaction(4, 100 << 10);
