@@ -17,6 +17,7 @@ mod owner;
 mod region;
 mod ring;
 mod search;
+mod shared;
 mod signature;
 #[cfg(test)]
 mod tests;
@@ -37,3 +38,4 @@ pub(crate) use region::Region;
 pub use ring::{DiskRing, RingStats, io_uring_obstacle};
 #[doc(hidden)]
 pub use search::search_free;
+pub(crate) use shared::SharedDisk;

@@ -2,6 +2,7 @@
 //! the store's journal is one) and under a monitor ([`MonStore`], every write synced).
 
 mod cipher;
+mod compaction;
 mod completeness;
 mod fetcher;
 mod flusher;
@@ -10,6 +11,7 @@ mod mon_store;
 mod options;
 mod rocks;
 mod row_cache;
+mod spill;
 #[cfg(test)]
 mod tests;
 mod wal;

@@ -21,7 +21,7 @@ const CHECK_PERIOD: Duration = Duration::from_secs(5);
 const LOW_BYTES: u64 = 5 << 30;
 
 /// Total and free bytes.
-fn space(dir: &Path) -> Option<(u64, u64)> {
+pub(crate) fn space(dir: &Path) -> Option<(u64, u64)> {
     let stat = rustix::fs::statvfs(dir).ok()?;
     Some((stat.f_blocks * stat.f_frsize, stat.f_bavail * stat.f_frsize))
 }

@@ -364,6 +364,8 @@ mutants! {
     RewriteUndoesWrite "rewrite-undoes-write" "a window is rewritten as it was read, although a write has come since",
     #[cfg(feature = "mutants")]
     RewriteMissesUser "rewrite-misses-user" "a block moves although an object of another name maps it too",
+    #[cfg(feature = "mutants")]
+    SpillUnclaimed "spill-unclaimed" "a mount counts the blocks of the index's tables as free",
 }
 
 /// Whether this is the bug that runs.

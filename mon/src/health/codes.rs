@@ -208,8 +208,8 @@ codes! {
         "The file system of an OSD's index is 80 % of the way to full"
         "When it is full, writes are refused in its pools. If only one host's system disk is \
          full, its OSDs are kept down instead"
-        "delete small objects or files, or add OSDs; if the index is on the system disk, free \
-         space there";
+        "remove other files from that file system. If there are none, run `nacre upgrade finish`, \
+         which lets the index use data blocks, or delete snapshots, small objects or files";
     OSD_NEARFULL Warning ""
         "An OSD's device or index is 85 % full"
         "At 95 %, writes are refused"

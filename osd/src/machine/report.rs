@@ -273,8 +273,14 @@ impl<S: ObjectStore> Osd<S> {
             core.timers.reclaim = now + RECLAIM_INTERVAL;
             core.store.reclaim();
             core.shared.perf.prune(now, |pool| core.maps.current().pool(pool).is_some());
-            if core.shared.fullness.index_permille >= core.maps.current().ratios().nearfull_permille
-            {
+
+            // What is deleted from the index frees no space before a checkpoint.
+            let (map, fullness) = (core.maps.current(), &core.shared.fullness);
+            let index_permille = match map.has(Feature::IndexSpill) {
+                true => fullness.own(core.store.usage()),
+                false => fullness.index_permille,
+            };
+            if index_permille >= map.ratios().nearfull_permille {
                 core.store.checkpoint();
             }
         }

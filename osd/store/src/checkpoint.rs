@@ -13,7 +13,7 @@ use crate::index::keys;
 use crate::index::state::{self, Checkpointed};
 use crate::io::Purpose;
 use crate::store::Store;
-use crate::{Kv, KvError};
+use crate::{Kv, KvError, SPILL_TOKEN};
 use nacre_types::buggify;
 use nacre_types::checksum::BLOCK_U64;
 use nacre_types::mutant;
@@ -182,6 +182,9 @@ impl<K: Kv> Store<K> {
     }
 
     pub(crate) fn index_flushed(&mut self, ended: u64, result: Result<(), KvError>) {
+        if ended == SPILL_TOKEN {
+            return self.maintain();
+        }
         let CheckpointState::IndexFlushing { seq, position, token } = self.checkpoint else {
             return;
         };

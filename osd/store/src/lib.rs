@@ -60,6 +60,6 @@ pub use object_store::{
 #[doc(hidden)]
 pub use packed::Algorithm;
 #[doc(hidden)]
-pub use spill::Spill;
+pub use spill::{SPILL_TOKEN, Spill};
 pub use store::{ReplayReport, Store, StoreConfig};
 pub use superblock::{FORMAT_VERSION, JOURNAL_BYTES_MIN, OpenError, Superblock, inspect};

@@ -5,7 +5,15 @@
 
 use crate::store::Store;
 use crate::{Kv, OpenError};
-use nacre_types::Feature;
+use nacre_types::{Feature, mutant};
+
+/// An index reports a flush with this token, which no checkpoint has, to make an idle store lend
+/// blocks or take them back.
+pub const SPILL_TOKEN: u64 = u64::MAX;
+
+/// Beside what the allocator keeps back, one part in so many of the device is never lent. One
+/// compaction could otherwise take the space of writes that were admitted below the full ratio.
+const UNLENT_SHARE: u64 = 40;
 
 /// The store's view of an index that can keep files in data blocks. Runs are (first, count), in
 /// blocks of the device. No call may wait for a disk.
@@ -23,11 +31,17 @@ pub trait Spill {
 
     /// The blocks that nothing durable refers to any more, and that nobody reads or writes.
     fn take_returned(&self) -> Vec<(u64, u64)>;
+
+    /// Whether the flush under way is waiting until the index has compacted what it got before.
+    fn is_behind(&self) -> bool;
 }
 
 impl<K: Kv> Store<K> {
     /// Takes the index's blocks out of the free space of a store that is being mounted.
     pub(crate) fn claim_spilled(&mut self) -> Result<(), OpenError> {
+        if mutant!(SpillUnclaimed) {
+            return Ok(());
+        }
         for (first, count) in self.kv.spill().map(Spill::claim).unwrap_or_default() {
             if !self.allocator.adopt_spilled(first, count) {
                 let text = format!("its file in {count} blocks from {first} overlaps other data");
@@ -35,6 +49,13 @@ impl<K: Kv> Store<K> {
             }
         }
         Ok(())
+    }
+
+    /// Whether new records must wait for the checkpoint under way. They would only make the next one
+    /// larger, and the blocks that it will take do not count as used yet.
+    pub(crate) fn is_index_behind(&self) -> bool {
+        self.overlay.settled.bytes() > self.config.settled_bytes_max
+            && self.kv.spill().is_some_and(Spill::is_behind)
     }
 
     /// Takes back what the index has returned, and supplies what it wants.
@@ -46,7 +67,8 @@ impl<K: Kv> Store<K> {
         let returned = spill.take_returned();
         returned.iter().for_each(|&(first, count)| self.allocator.unspill(first, count));
 
-        let spare = self.allocator.spare_for_index();
+        let unlent = self.allocator.total_blocks() / UNLENT_SHARE;
+        let spare = self.allocator.spare_for_index().saturating_sub(unlent);
         let wanted = spill.wanted(spare).min(spare);
         if wanted > 0 {
             spill.supply(self.allocator.spill(wanted).expect("spare blocks are free"));

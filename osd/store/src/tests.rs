@@ -14,3 +14,4 @@ mod rewrites;
 mod shards;
 mod sharing;
 mod space;
+mod spill;

@@ -2,7 +2,7 @@
 
 use super::boot::{self, WatchBoot};
 use super::recovery_files::{COPY_FILE, KeepCopy, MONITORS_DIR_VARIABLE};
-use super::wrappers::{WatchHost, space};
+use super::wrappers::{WatchHost, index_space, space};
 use super::{Lineage, RENUMBER_HINT, Settings, admission};
 use crate::osd_machine::OsdMachine;
 use crate::osd_metrics::disk_occupation;
@@ -147,9 +147,8 @@ async fn serve(
     machine.read_state_copy_with(move || std::fs::read(&copy).unwrap_or_default().into());
     drop(more_time);
     let machine = WatchBoot::new(machine, &dir, lineage);
-    let (credentials, scratch_bytes) = (messenger.credentials(), flushes.scratch_meter());
-    let machine =
-        WatchHost::new(machine, WatchBoot::set_host_state, &dir, credentials, scratch_bytes)?;
+    let (credentials, measure) = (messenger.credentials(), index_space(&flushes));
+    let machine = WatchHost::new(machine, WatchBoot::set_host_state, &dir, credentials, measure)?;
     let mut machine = OsdMachine::new(KeepCopy::new(machine, &dir)?, &messenger, occupation);
     let parts = OsdParts { clock, messenger: &messenger, disk: &mut disk, flushes: &mut flushes };
     let ended = run_osd(&mut machine, parts, shutdown()).await;

@@ -1,5 +1,6 @@
 //! Gives a monitor or an OSD what it cannot find out itself, because it does no I/O.
 
+use nacre_runtime::kv::KvFlushes;
 use nacre_runtime::tls::Credentials;
 use nacre_types::{Instant, Machine, Outbox};
 use nacre_wire::messages::HostState;
@@ -29,6 +30,18 @@ pub fn space(dir: &Path) -> HostState {
     HostState { dir_total_bytes: total, dir_free_bytes: free, ..HostState::default() }
 }
 
+/// The space of an OSD's index. One that can spill into data blocks needs only a part of its file
+/// system. That part is reported, so the tables beside it do not make the OSD count as full.
+pub(crate) fn index_space(flushes: &KvFlushes) -> impl Fn(&Path) -> HostState + Send + use<> {
+    let (needed_space, scratch_bytes) = (flushes.needed_space_meter(), flushes.scratch_meter());
+    move |dir| match needed_space() {
+        Some((dir_total_bytes, dir_free_bytes)) => {
+            HostState { dir_total_bytes, dir_free_bytes, ..HostState::default() }
+        }
+        None => lasting_space(dir, &scratch_bytes),
+    }
+}
+
 /// Counts the scratch space of a compaction as free: the full ratio leaves room for it already.
 fn lasting_space(dir: &Path, scratch_bytes: &impl Fn() -> u64) -> HostState {
     let first = space(dir);
@@ -53,13 +66,13 @@ pub struct WatchHost<M> {
 
 impl<M> WatchHost<M> {
     /// A thread takes the samples, because a file system that hangs must not stop the daemon.
-    /// `scratch_bytes` measures the space that the daemon takes only for a moment.
+    /// `measure` returns the space that the daemon has in its directory.
     pub fn new(
         machine: M,
         set: fn(&mut M, HostState),
         dir: &Path,
         credentials: &Credentials,
-        scratch_bytes: impl Fn() -> u64 + Send + 'static,
+        measure: impl Fn(&Path) -> HostState + Send + 'static,
     ) -> std::io::Result<WatchHost<M>> {
         let dir = dir.canonicalize()?;
         let is_dir_shared = dir.metadata()?.dev() == dir.join("..").metadata()?.dev();
@@ -74,11 +87,13 @@ impl<M> WatchHost<M> {
                 certificate_end_ms = millis(current.expires_at().unwrap_or(0));
                 cert_pem = current.cert_pem;
             }
-            let mut space = lasting_space(&dir, &scratch_bytes);
+            let mut space = measure(&dir);
             recent_free.push_front(space.dir_free_bytes);
             recent_free.truncate(SAMPLES_KEPT);
-            let is_ample: bool = space.dir_free_bytes >= AMPLE_BYTES;
-            space.dir_free_bytes = recent_free.iter().copied().max().unwrap_or(0);
+            let is_ample: bool = space.dir_free_bytes >= AMPLE_BYTES.min(space.dir_total_bytes);
+            // The total shrinks when an index begins to spill.
+            let best = recent_free.iter().copied().max().unwrap_or(0);
+            space.dir_free_bytes = best.min(space.dir_total_bytes);
             let dir: String = dir.display().to_string();
             sender.send(HostState { dir, certificate_end_ms, is_dir_shared, ..space }).ok()?;
             Some(if is_ample { AMPLE_PERIOD } else { SAMPLE_PERIOD })

@@ -273,7 +273,7 @@ fn check_store(context: &Context, args: &FsckArgs) -> anyhow::Result<ExitCode> {
     let identity = osd_identity(&args.path)?;
     let _lock = DirLock::take(&args.path)?;
     let mut disk = open_disk(&args.path, &identity)?;
-    let (mut kv, _flushes) = RocksKv::open(&kv_dir(&args.path), &KvConfig::default())?;
+    let (mut kv, _flushes) = RocksKv::open_on(&disk, &kv_dir(&args.path), &KvConfig::default())?;
     let bar = output::progress::bytes(0, "fsck");
     let show = |done, total| {
         bar.set_length(total);

@@ -5,7 +5,7 @@ use crate::share_maps::ShareMaps;
 use anyhow::Context as _;
 use nacre_admin::auth::Mon as MonAt;
 use nacre_admin::host::{Admitted, Join};
-use nacre_daemon::wrappers::WatchHost;
+use nacre_daemon::wrappers::{WatchHost, space};
 use nacre_daemon::{RENUMBER_HINT, Settings};
 use nacre_keys::seal::MonDir;
 use nacre_mon::{Mon, MonConfig};
@@ -78,7 +78,7 @@ async fn serve(dir: &Path, name: String, settings: Settings, opened: MonDir) -> 
     if settings.advertised(settings.listen).is_ok_and(|own| listed.get(&name) == Some(&own)) {
         machine.configure_addresses(listed);
     }
-    let mon = WatchHost::new(machine, Mon::set_host_state, dir, &credentials, || 0)?;
+    let mon = WatchHost::new(machine, Mon::set_host_state, dir, &credentials, space)?;
     let messenger =
         Messenger::bind(MessengerConfig::new(credentials.clone(), Some(settings.listen)))?;
     tracing::info!("mon.{name} in {} listens on {}", dir.display(), messenger.local_addr());

@@ -259,7 +259,7 @@ pub fn open_osd(
         let (disk, directory) = (superblock.osd_uuid, identity.uuid);
         return Err(OpenOsdError::OtherDisk { path: data, disk, directory });
     }
-    let (mut index, flushes) = RocksKv::open(&kv_dir(dir), kv)?;
+    let (mut index, flushes) = RocksKv::open_on(&disk, &kv_dir(dir), kv)?;
     let reserved = crate::disk::Label::read(&mut disk).map(|label| label.index_region());
     // Without its label, a whole disk would grow over its index.
     if reserved.is_some() == identity.is_whole_disk()

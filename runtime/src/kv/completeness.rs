@@ -3,6 +3,7 @@
 //! RocksDB's own opening does not do: it creates the folder and some files before it fails, and it
 //! looks at only the first 16 table files.
 
+use super::spill::Tables;
 use nacre_store::KvError;
 use rocksdb::{DB, ErrorKind, Options};
 use std::io;
@@ -45,15 +46,29 @@ impl From<rocksdb::Error> for Defect {
     }
 }
 
-/// Opens a database read-only if it has its manifest and all its table files.
-pub(super) fn inspect(folder: &Path, options: &Options) -> Result<DB, Defect> {
+/// Opens a database read-only if it has its manifest and all its table files, in the
+/// folder or among the `spilled` ones.
+pub(super) fn inspect(
+    folder: &Path,
+    options: &Options,
+    spilled: Option<&Tables>,
+) -> Result<DB, Defect> {
     std::fs::metadata(folder).map_err(|error| Defect::of_file("the directory", &error))?;
     let current = std::fs::read(folder.join("CURRENT"))
         .map_err(|error| Defect::of_file("CURRENT", &error))?;
     require_file(folder, String::from_utf8_lossy(&current).trim_end(), 1)?;
     let db = DB::open_for_read_only(options, folder, false)?;
     for table in db.live_files()? {
-        require_file(folder, table.name.trim_start_matches('/'), table.size as u64)?;
+        let (name, bytes) = (table.name.trim_start_matches('/'), table.size as u64);
+        match spilled.and_then(|tables| tables.length_of(name)) {
+            None => require_file(folder, name, bytes)?,
+            Some(found) if found == bytes => {}
+            Some(found) => {
+                return Err(Defect::Damage(format!(
+                    "the stub of {name} has {found} of {bytes} bytes"
+                )));
+            }
+        }
     }
     Ok(db)
 }
@@ -71,6 +86,9 @@ pub(super) fn has_database(folder: &Path) -> bool {
     let mut files = std::fs::read_dir(folder).into_iter().flatten().flatten();
     files.any(|file| {
         file.file_name() == "CURRENT"
-            || file.path().extension().is_some_and(|end| end == "sst" || end == "log")
+            || file
+                .path()
+                .extension()
+                .is_some_and(|end| end == "sst" || end == "stub" || end == "log")
     })
 }

@@ -6,8 +6,9 @@
 //! success for what it asked. A flush that finds the file system full does not fail: it waits for
 //! space, and is repeated on a database that was opened again.
 
+use super::compaction::Compaction;
 use super::handle::Handle;
-use nacre_store::{Changes, KvError};
+use nacre_store::{Changes, KvError, SPILL_TOKEN};
 use rocksdb::{DB, FlushOptions, WriteBatch, WriteOptions, properties};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak, mpsc};
@@ -30,7 +31,11 @@ const FLUSH_OVERHEAD_BYTES: u64 = 4 << 20;
 const REOPEN_BYTES: u64 = 1 << 20;
 /// A deletion frees space once compaction has carried it through RocksDB's levels.
 const LEVELS: u32 = 7;
+/// A spilled index frees the space of deleted keys when they are one in so many of its keys. That
+/// rewrites all of it, so each deletion pays for rewriting so many others.
+const DELETED_SHARE: u64 = 4;
 const COMPACTION_CHECK_PERIOD: Duration = Duration::from_secs(1);
+const BACKLOG_CHECK_PERIOD: Duration = Duration::from_millis(20);
 
 /// The end of one flush.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,6 +57,15 @@ impl KvFlushes {
     pub fn scratch_meter(&self) -> impl Fn() -> u64 + Send + use<> {
         let db = self.db.clone();
         move || db.upgrade().map_or(0, |db| db.scratch_bytes())
+    }
+
+    /// Returns a function that measures how many bytes of its file system the index needs, and how
+    /// many of those are free. It returns `None` unless the index can spill into data blocks. It
+    /// reads the file system, so it is not for a reactor.
+    #[doc(hidden)]
+    pub fn needed_space_meter(&self) -> impl Fn() -> Option<(u64, u64)> + Send + use<> {
+        let db = self.db.clone();
+        move || db.upgrade()?.spilled.as_ref()?.needed_space()
     }
 
     /// Waits for the end of a flush; for ever if the database is gone. Cancel-safe.
@@ -89,15 +103,24 @@ pub(super) struct Flusher {
 impl Flusher {
     pub(super) fn start(db: Arc<Handle>) -> std::io::Result<(Flusher, KvFlushes)> {
         let (sender, jobs) = mpsc::channel::<Job>();
-        // Unbounded, but the store has at most one flush under way.
+        // Unbounded, but the store has at most one flush under way, and answers each request for
+        // blocks before the next is made.
         let (report, ended) = reactor::unbounded_channel();
+        if let Some(tables) = &db.spilled {
+            let report = report.clone();
+            tables.wake_with(move || {
+                let _ = report.send(KvFlushed { token: SPILL_TOKEN, result: Ok(()) });
+            });
+        }
         let flushes = KvFlushes { ended, db: Arc::downgrade(&db), fetches: Arc::default() };
         let is_closing = Arc::<AtomicBool>::default();
         let mut database = Database {
             db,
             failure: None,
-            is_eager: None,
+            compaction: None,
             pushes_left: LEVELS,
+            deletions: 0,
+            pushes_due: 0,
             is_closing: is_closing.clone(),
         };
         let work = move || {
@@ -199,9 +222,13 @@ struct Database {
     db: Arc<Handle>,
     failure: Option<KvError>,
     /// How compaction is set; `None` while it is off, from an opening until the next flush.
-    is_eager: Option<bool>,
+    compaction: Option<Compaction>,
     /// Levels that the last deletions may still have to pass.
     pushes_left: u32,
+    /// Keys and ranges deleted since pushes last became due.
+    deletions: u64,
+    /// Pushes that are made even if space is not low.
+    pushes_due: u32,
     /// Ends a wait for space.
     is_closing: Arc<AtomicBool>,
 }
@@ -211,18 +238,37 @@ impl Database {
         if let Some(failure) = &self.failure {
             return Err(failure.clone());
         }
+        self.await_compaction();
         let result = self.flush_with_retries(changes);
+        self.db.expect_flush(0);
         self.failure = result.as_ref().err().cloned();
-        let has_deletions = |changes: &Changes| {
-            !changes.ranges().is_empty() || changes.keys().values().any(Option::is_none)
-        };
-        if changes.is_none_or(has_deletions) {
+
+        let deletions = changes.map(|changes| {
+            let keys = changes.keys().values().filter(|value| value.is_none());
+            (changes.ranges().iter().count() + keys.count()) as u64
+        });
+        self.deletions += deletions.unwrap_or(0);
+        if deletions != Some(0) {
             self.pushes_left = LEVELS;
         }
+
         if result.is_ok() {
             self.adjust_compaction();
         }
         result
+    }
+
+    /// Keeps a spilled index from taking more than it can compact. The store holds its writes back
+    /// meanwhile. The wait ends early when the store stops lending blocks.
+    fn await_compaction(&self) {
+        let is_on = self.compaction.is_some_and(|compaction| compaction.table_bytes.is_some());
+        let Some(tables) = self.db.spilled.as_ref().filter(|_| is_on) else { return };
+
+        while self.db.is_behind(tables) {
+            tables.set_behind(true);
+            thread::sleep(BACKLOG_CHECK_PERIOD);
+        }
+        tables.set_behind(false);
     }
 
     fn flush_with_retries(&mut self, changes: Option<&Changes>) -> Result<(), KvError> {
@@ -237,6 +283,7 @@ impl Database {
             && count(properties::NUM_IMMUTABLE_MEM_TABLE)? == Some(0);
         let mut retries = if is_repeatable { SPACE_RETRIES } else { 0 };
         let (needed, mut has_warned) = (2 * bytes + FLUSH_OVERHEAD_BYTES, false);
+        self.db.expect_flush(needed);
         loop {
             self.db.make_room(needed);
             let (error, may_pass) = match self.flush_once(changes) {
@@ -285,7 +332,7 @@ impl Database {
                     Err(error) => return Err(error),
                 }
             }
-            self.is_eager = None;
+            self.compaction = None;
         }
     }
 
@@ -302,21 +349,32 @@ impl Database {
 
     /// Compacts eagerly while space is low. Returns whether it is.
     fn adjust_compaction(&mut self) -> bool {
-        let is_low = self.db.is_low_on_space();
-        if self.is_eager != Some(is_low) {
-            match self.db.set_compaction(is_low) {
-                Ok(()) => self.is_eager = Some(is_low),
+        let Some(wanted) = self.db.wanted_compaction() else { return false };
+        if self.compaction != Some(wanted) {
+            match self.db.set_compaction(wanted) {
+                Ok(()) => self.compaction = Some(wanted),
                 Err(error) => tracing::debug!("{error}; this is repeated"),
             }
         }
-        is_low
+        wanted.is_eager
     }
 
-    /// While space is low, has deleted keys give theirs back.
+    /// Has deleted keys release their space: while space is low, or if they take many data blocks.
     fn reclaim_space(&mut self) {
-        if self.is_eager.is_some() && self.pushes_left > 0 && self.adjust_compaction() {
-            self.pushes_left -= u32::from(self.db.push_down());
+        let Some(compaction) = self.compaction.filter(|_| self.pushes_left > 0) else { return };
+
+        if compaction.table_bytes.is_some() && self.has_many_deletions() {
+            (self.deletions, self.pushes_due) = (0, LEVELS);
         }
+        if (self.adjust_compaction() || self.pushes_due > 0) && self.db.push_down() {
+            self.pushes_left -= 1;
+            self.pushes_due = self.pushes_due.saturating_sub(1);
+        }
+    }
+
+    fn has_many_deletions(&self) -> bool {
+        let keys = self.db.with("count", |db| db.property_int_value(properties::ESTIMATE_NUM_KEYS));
+        keys.is_ok_and(|keys| self.deletions > keys.unwrap_or(0) / DELETED_SHARE)
     }
 }
 

@@ -4,25 +4,34 @@
 //! drops what was not flushed, as a crash would, and the flusher still has those changes.
 #![allow(unsafe_code)]
 
-use super::{KvConfig, options};
+use super::spill::Tables;
+use super::{KvConfig, compaction, options};
 use crate::reserve;
 use nacre_store::KvError;
-use rocksdb::{AsRawPtr as _, DB, ErrorKind, properties};
+use rocksdb::{AsRawPtr as _, DB, ErrorKind};
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{PoisonError, RwLock, TryLockError};
+use std::sync::{Arc, PoisonError, RwLock, TryLockError};
 
 pub(super) struct Handle {
     /// `None` after a failure to open it again.
     db: RwLock<Option<DB>>,
     pub(super) path: PathBuf,
     config: KvConfig,
+    /// It follows `db`, which uses it until it has closed. `None` for an index without a disk.
+    pub(super) spilled: Option<Arc<Tables>>,
 }
 
 impl Handle {
-    pub(super) fn open(path: &Path, config: &KvConfig, create: bool) -> Result<Handle, KvError> {
-        let handle = Handle { db: RwLock::new(None), path: path.into(), config: config.clone() };
+    pub(super) fn open(
+        path: &Path,
+        config: &KvConfig,
+        create: bool,
+        spilled: Option<Arc<Tables>>,
+    ) -> Result<Handle, KvError> {
+        let handle =
+            Handle { db: RwLock::new(None), path: path.into(), config: config.clone(), spilled };
         reserve::release_if_full(handle.osd_dir());
         let db = handle.open_db(create)?;
         Ok(Handle { db: RwLock::new(Some(db)), ..handle })
@@ -31,7 +40,7 @@ impl Handle {
     /// Compaction is off at first, so that it cannot take the space of the first flush.
     fn open_db(&self, create: bool) -> Result<DB, KvError> {
         let open = |config: &KvConfig| {
-            let mut options = options::store(config);
+            let mut options = options::store(config, self.spilled.is_some());
             options.create_if_missing(create);
             options.set_disable_auto_compactions(true);
             DB::open(&options, &self.path)
@@ -63,8 +72,11 @@ impl Handle {
         work(db).map_err(|error| failed(error.into_string()))
     }
 
-    pub(super) fn is_low_on_space(&self) -> bool {
-        reserve::is_low(&self.path)
+    /// Announces the most that the table of a flush can take, or 0 after the flush.
+    pub(super) fn expect_flush(&self, bytes: u64) {
+        if let Some(tables) = &self.spilled {
+            tables.expect_flush(bytes);
+        }
     }
 
     pub(super) fn lacks_room(&self, bytes: u64) -> bool {
@@ -107,25 +119,17 @@ impl Handle {
         };
         *db = None;
         self.open_db(false).map(|opened| *db = Some(opened)).inspect_err(|_| {
-            let options = options::store(&KvConfig { direct_io: false, ..self.config.clone() });
+            let config = KvConfig { direct_io: false, ..self.config.clone() };
+            let options = options::store(&config, self.spilled.is_some());
             *db = DB::open_for_read_only(&options, &self.path, false).ok();
         })
-    }
-
-    /// Turns compaction on. If `is_eager`, every new file is compacted at once.
-    pub(super) fn set_compaction(&self, is_eager: bool) -> Result<(), KvError> {
-        let files = if is_eager { 1 } else { options::STORE_L0_COMPACTION_FILES }.to_string();
-        let options =
-            [("disable_auto_compactions", "false"), ("level0_file_num_compaction_trigger", &files)];
-        self.with("set options", |db| db.set_options(&options))
     }
 
     /// Unless a compaction is under way, has all files move one level down, in the background.
     /// Returns whether it did. A manual compaction would flush what no checkpoint has covered.
     pub(super) fn push_down(&self) -> bool {
         let push = |db: &DB| {
-            let counts = [properties::NUM_RUNNING_COMPACTIONS, properties::COMPACTION_PENDING];
-            if counts.into_iter().any(|name| db.property_int_value(name) != Ok(Some(0))) {
+            if !compaction::is_idle(db) {
                 return Ok(false);
             }
             let (all, mut error) = (std::ptr::null(), std::ptr::null_mut());
@@ -156,7 +160,7 @@ mod tests {
             libc::syscall(libc::SYS_ioprio_get, WHO_PROCESS, thread) >> CLASS_SHIFT
         };
         let dir = tempfile::tempdir().unwrap();
-        let handle = Handle::open(dir.path(), &KvConfig::default(), true).unwrap();
+        let handle = Handle::open(dir.path(), &KvConfig::default(), true, None).unwrap();
         let compact = |db: &DB| db.put("key", "").map(|()| db.compact_range(Some("a"), Some("z")));
         handle.with("compact", compact).unwrap();
         let threads = std::fs::read_dir("/proc/self/task").unwrap().flatten();
@@ -173,7 +177,8 @@ mod tests {
     #[test]
     fn a_database_that_does_not_reopen_stays_readable_and_reopens_later() {
         let dir = tempfile::tempdir().unwrap();
-        let handle = Handle::open(&dir.path().join("kv"), &KvConfig::default(), true).unwrap();
+        let handle =
+            Handle::open(&dir.path().join("kv"), &KvConfig::default(), true, None).unwrap();
         let write = |value: &str| handle.with("put", |db| db.put("key", value).and(db.flush()));
         let read = || handle.with("get", |db| db.get("key")).unwrap().unwrap();
         write("old").unwrap();

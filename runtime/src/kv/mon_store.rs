@@ -155,7 +155,7 @@ impl MonStore {
 }
 
 fn check(path: &Path) -> Result<(), Defect> {
-    let db = completeness::inspect(path, &options::monitor())?;
+    let db = completeness::inspect(path, &options::monitor(), None)?;
     WrittenLogs::check(path, &db)?;
     wal::check(path).map_err(Defect::Damage)
 }

@@ -5,6 +5,7 @@
 //! writes come from a reactor, which must not wait.
 #![allow(unsafe_code)]
 
+use super::spill;
 use rocksdb::{
     AsRawPtr, BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Env, LogLevel,
     Options,
@@ -52,8 +53,9 @@ const L0_SLOWDOWN_FILES: i32 = 200;
 const L0_STOP_FILES: i32 = 400;
 
 /// For the index of a store.
-pub(super) fn store(config: &KvConfig) -> Options {
-    let mut options = common(config);
+pub(super) fn store(config: &KvConfig, can_spill: bool) -> Options {
+    let base = if can_spill { spill::base_options() } else { Options::default() };
+    let mut options = common(base, config);
     options.set_write_buffer_size(STORE_MEMTABLE_BYTES);
     options.set_max_write_buffer_number(4);
     // The default of 4 MiB would take all that a start has on a full file system.
@@ -84,15 +86,14 @@ pub(super) fn monitor() -> Options {
         open_files_max: 64,
         direct_io: false,
     };
-    let mut options = common(&config);
+    let mut options = common(Options::default(), &config);
     options.set_write_buffer_size(MON_MEMTABLE_BYTES);
     options.set_max_write_buffer_number(3);
     options.set_max_total_wal_size(16 << 20);
     options
 }
 
-fn common(config: &KvConfig) -> Options {
-    let mut options = Options::default();
+fn common(mut options: Options, config: &KvConfig) -> Options {
     options.set_paranoid_checks(true);
     options.set_max_open_files(config.open_files_max);
     options.set_max_file_opening_threads(1);
@@ -125,7 +126,6 @@ fn common(config: &KvConfig) -> Options {
         env.set_high_priority_background_threads(1);
         // Not the I/O priority too: in the idle class, compaction would starve on a busy disk.
         env.lower_thread_pool_cpu_priority();
-        options.set_env(&env);
     }
     options
 }

@@ -4,13 +4,16 @@
 //! atomically, because only flushes that were asked for ever happen (see `options`). While a store
 //! runs nothing is written but by flushes.
 
+use super::completeness::Defect;
 use super::fetcher::Fetcher;
 use super::flusher::{self, Flusher, KvFlushes};
 use super::handle::Handle;
 use super::row_cache::RowCache;
+use super::spill::{self, Tables};
 use super::{KvConfig, completeness, options};
+use crate::disk::FileDisk;
 use bytes::Bytes;
-use nacre_store::{Changes, Kv, KvError, KvOp};
+use nacre_store::{Changes, Kv, KvError, KvOp, Spill};
 use rocksdb::{ReadOptions, WriteBatch, properties};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -35,22 +38,56 @@ impl RocksKv {
         if completeness::has_database(path) {
             return Err(KvError(format!("{}: there is a database already", path.display())));
         }
-        RocksKv::open_with(path, config, true)
+        RocksKv::open_with(path, config, true, None)
     }
 
-    /// Opens the database of an existing store. Fails without changing it if a file is missing.
+    /// Opens the database of an existing store. Fails without changing it if a file is missing,
+    /// or if a part of it is in the data blocks of its disk.
     pub fn open(path: &Path, config: &KvConfig) -> Result<(RocksKv, KvFlushes), KvError> {
-        let options = options::store(&KvConfig { direct_io: false, ..config.clone() });
-        completeness::inspect(path, &options).map_err(|defect| defect.explain(path, REMEDY))?;
-        RocksKv::open_with(path, config, false)
+        if spill::has_stubs(path) {
+            let why = "a part of this index is in data blocks, so it opens only with its disk";
+            return Err(Defect::Unreadable(why.into()).explain(path, REMEDY));
+        }
+        RocksKv::open_complete(path, config, None)
+    }
+
+    /// Opens the database of the store on `disk`, whose data blocks it may use.
+    #[doc(hidden)]
+    pub fn open_on(
+        disk: &FileDisk,
+        path: &Path,
+        config: &KvConfig,
+    ) -> Result<(RocksKv, KvFlushes), KvError> {
+        let tables = Tables::load(path, disk).map_err(|defect| defect.explain(path, REMEDY))?;
+        RocksKv::open_complete(path, config, Some(tables))
+    }
+
+    fn open_complete(
+        path: &Path,
+        config: &KvConfig,
+        spilled: Option<Arc<Tables>>,
+    ) -> Result<(RocksKv, KvFlushes), KvError> {
+        let buffered = KvConfig { direct_io: false, ..config.clone() };
+        completeness::inspect(
+            path,
+            &options::store(&buffered, spilled.is_some()),
+            spilled.as_deref(),
+        )
+        .map_err(|defect| defect.explain(path, REMEDY))?;
+
+        if let Some(tables) = &spilled {
+            tables.remove_unfinished();
+        }
+        RocksKv::open_with(path, config, false, spilled)
     }
 
     fn open_with(
         path: &Path,
         config: &KvConfig,
         create: bool,
+        spilled: Option<Arc<Tables>>,
     ) -> Result<(RocksKv, KvFlushes), KvError> {
-        let db = Arc::new(Handle::open(path, config, create)?);
+        let db = Arc::new(Handle::open(path, config, create, spilled)?);
         let (flusher, flushes) = Flusher::start(db.clone())
             .map_err(|error| KvError(format!("{}: no thread: {error}", path.display())))?;
         let fetcher = Fetcher::spawn(db.clone(), flushes.fetches.clone())
@@ -62,11 +99,24 @@ impl RocksKv {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Precedes a wait for RocksDB's threads, which could otherwise wait for blocks from this one.
+    fn stop_serving(&self) {
+        if let Some(tables) = &self.db.spilled {
+            tables.stop_serving();
+        }
+    }
+
     /// Memory of what has not been flushed. It grows until the store asks for a flush.
     pub fn unflushed_bytes(&self) -> u64 {
         let size =
             self.db.with("size", |db| db.property_int_value(properties::SIZE_ALL_MEM_TABLES));
         size.ok().flatten().unwrap_or(0)
+    }
+}
+
+impl Drop for RocksKv {
+    fn drop(&mut self) {
+        self.stop_serving();
     }
 }
 
@@ -155,6 +205,11 @@ impl Kv for RocksKv {
     fn flush_sync(&mut self) -> Result<(), KvError> {
         // A failed flush drops what was written.
         self.rows().clear();
+        self.stop_serving();
         self.flusher.sync()
+    }
+
+    fn spill(&self) -> Option<&dyn Spill> {
+        self.db.spilled.as_deref().map(Tables::spill)
     }
 }

@@ -2,9 +2,11 @@
 //! back to some point between two of them, at or after the last completed flush, because a memtable
 //! may be flushed at any time.
 
+mod spill;
+
 use super::Loss;
 use super::cache::Cache;
-use crate::{Changes, Kv, KvError, KvOp};
+use crate::{Changes, Kv, KvError, KvOp, Spill};
 use bytes::Bytes;
 use nacre_types::Rng;
 use std::cell::RefCell;
@@ -43,6 +45,8 @@ struct Inner {
     passing_errors: u64,
     /// Bytes of keys and values written so far.
     bytes_written: u64,
+    /// The part in data blocks, if the index spills.
+    tables: Option<spill::Tables>,
 }
 
 /// A handle; clones share the index, so it outlives the store that uses it.
@@ -72,6 +76,7 @@ impl SimKv {
             flaky: 0,
             passing_errors: 0,
             bytes_written: 0,
+            tables: None,
         };
         SimKv { inner: Rc::new(RefCell::new(inner)), cache: Rc::default() }
     }
@@ -105,6 +110,7 @@ impl SimKv {
         }
         let all = inner.log.len();
         inner.make_durable(all);
+        inner.tables.iter_mut().for_each(spill::Tables::flush_ended);
         Some((token, Ok(())))
     }
 
@@ -119,6 +125,7 @@ impl SimKv {
         inner.make_durable(point);
         inner.log.clear();
         inner.now = inner.durable.clone();
+        inner.tables.iter_mut().for_each(spill::Tables::crash);
     }
 
     /// The power of a device goes that lied: so does what it said was durable.
@@ -132,6 +139,7 @@ impl SimKv {
             log.drain(..kept).for_each(|ops| apply(&mut durable, ops));
             (inner.durable, inner.now) = (durable.clone(), durable);
             (inner.log, inner.flushing) = (Vec::new(), None);
+            inner.tables.iter_mut().for_each(spill::Tables::roll_back);
         } else {
             drop(inner);
             self.power();
@@ -261,6 +269,7 @@ impl Kv for SimKv {
         }
         assert!(inner.flushing.is_none(), "nothing is written while a flush is under way");
         inner.count(&ops);
+        inner.tables.iter().for_each(|tables| tables.check_changes(&ops));
         inner.log.push(ops.clone());
         apply(&mut inner.now, ops);
         if inner.rng.chance(1, 16) {
@@ -276,10 +285,18 @@ impl Kv for SimKv {
         assert!(inner.flushing.is_none(), "one flush at a time");
         let (ops, visible) = (changes.ops(), inner.rng.chance(1, 2));
         inner.count(&ops);
+        if let Some(tables) = &mut inner.tables {
+            tables.check_changes(&ops);
+            tables.flush_started();
+        }
         if visible {
             apply(&mut inner.now, ops.clone());
         }
         inner.flushing = Some(Flush { token, ops, visible });
+    }
+
+    fn spill(&self) -> Option<&dyn Spill> {
+        self.inner.borrow().tables.is_some().then_some(self)
     }
 
     fn flush_sync(&mut self) -> Result<(), KvError> {

@@ -89,7 +89,7 @@ fn a_killed_monitor_needs_each_of_its_files() {
 #[test]
 fn an_index_needs_each_of_many_table_files_but_no_log() {
     let dir = tempfile::tempdir().unwrap();
-    let handle = Handle::open(dir.path(), &KvConfig::default(), true).unwrap();
+    let handle = Handle::open(dir.path(), &KvConfig::default(), true, None).unwrap();
     for key in 0..20 {
         handle.with("put", |db| db.put([key], "value").and_then(|()| db.flush())).unwrap();
     }

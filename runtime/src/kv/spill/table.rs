@@ -1,0 +1,109 @@
+//! A table file in data blocks. It is written once, from start to end, and then only read.
+
+use super::Tables;
+use super::ledger::Lease;
+use crate::disk::{AlignedBuffer, SharedDisk};
+use nacre_types::checksum::{BLOCK, BLOCK_U64};
+use std::io;
+use std::sync::Arc;
+
+/// A writer gathers this much for one request to the disk.
+const WRITE_BYTES: usize = 1 << 20;
+
+/// A complete table. Its readers share it, so its blocks outlast the last of them.
+pub(super) struct Table {
+    pub(super) disk: Arc<SharedDisk>,
+    pub(super) lease: Lease,
+    pub(super) bytes: u64,
+}
+
+impl Table {
+    /// Returns the number of bytes read, which is less than asked for only at the table's end.
+    /// RocksDB verifies them with its own checksums.
+    pub(super) fn read(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
+        let length = self.bytes.saturating_sub(offset).min(into.len() as u64);
+        if length == 0 {
+            return Ok(0);
+        }
+
+        let blocks = offset / BLOCK_U64..(offset + length).div_ceil(BLOCK_U64);
+        let mut buffer = self.disk.buffer((blocks.end - blocks.start) as usize * BLOCK);
+        for (at, part) in self.lease.pieces(blocks) {
+            self.disk.read_at(at, &mut buffer.as_mut_slice()[part])?;
+        }
+
+        let (head, length) = ((offset % BLOCK_U64) as usize, length as usize);
+        into[..length].copy_from_slice(&buffer.as_slice()[head..head + length]);
+        Ok(length)
+    }
+}
+
+/// A table that is being written. Nothing durable refers to its blocks before [`Writer::finish`],
+/// so they are free again after a crash.
+pub(super) struct Writer {
+    tables: Arc<Tables>,
+    number: u64,
+    /// `None` once the table is finished, or a write has failed.
+    lease: Option<Lease>,
+    buffer: AlignedBuffer,
+    buffered_bytes: usize,
+    written_bytes: u64,
+}
+
+impl Writer {
+    pub(super) fn new(tables: Arc<Tables>, number: u64, lease: Lease) -> Writer {
+        let buffer = tables.disk.buffer(WRITE_BYTES);
+        Writer { tables, number, lease: Some(lease), buffer, buffered_bytes: 0, written_bytes: 0 }
+    }
+
+    pub(super) fn append(&mut self, mut data: &[u8]) -> io::Result<()> {
+        let mut lease = self.take_lease()?;
+        while !data.is_empty() {
+            let room = &mut self.buffer.as_mut_slice()[self.buffered_bytes..];
+            let (part, rest) = data.split_at(data.len().min(room.len()));
+            room[..part.len()].copy_from_slice(part);
+            self.buffered_bytes += part.len();
+            data = rest;
+
+            if self.buffered_bytes == WRITE_BYTES {
+                self.write_buffer(&mut lease)?;
+            }
+        }
+        self.lease = Some(lease);
+        Ok(())
+    }
+
+    /// Makes the table durable: first its data, and then the stub that refers to it.
+    pub(super) fn finish(&mut self) -> io::Result<()> {
+        let mut lease = self.take_lease()?;
+        self.write_buffer(&mut lease)?;
+        lease.truncate(self.written_bytes.div_ceil(BLOCK_U64));
+
+        let disk = self.tables.disk.clone();
+        disk.flush()?;
+        self.tables.publish(self.number, Table { disk, lease, bytes: self.written_bytes })
+    }
+
+    fn take_lease(&mut self) -> io::Result<Lease> {
+        self.lease.take().ok_or_else(|| io::Error::other("the table is finished or has failed"))
+    }
+
+    fn write_buffer(&mut self, lease: &mut Lease) -> io::Result<()> {
+        assert!(self.written_bytes.is_multiple_of(BLOCK_U64), "only the last block is partial");
+        let end_bytes = self.written_bytes + self.buffered_bytes as u64;
+        let blocks = self.written_bytes / BLOCK_U64..end_bytes.div_ceil(BLOCK_U64);
+
+        // The first lease covers the expected size, which a very large value can exceed.
+        if blocks.end > lease.blocks() && !lease.grow(self.tables.lease_blocks()) {
+            return Err(io::Error::from_raw_os_error(libc::ENOSPC));
+        }
+
+        let buffer = self.buffer.as_mut_slice();
+        buffer[self.buffered_bytes..self.buffered_bytes.next_multiple_of(BLOCK)].fill(0);
+        for (at, part) in lease.pieces(blocks).filter(|(_, part)| !part.is_empty()) {
+            self.tables.disk.write_at(at, &buffer[part])?;
+        }
+        (self.written_bytes, self.buffered_bytes) = (end_bytes, 0);
+        Ok(())
+    }
+}
