@@ -5,6 +5,7 @@ mod audit;
 pub(crate) mod auth;
 mod balancer;
 mod capacity;
+pub(crate) mod compression;
 mod config;
 mod crash;
 mod crush;
@@ -145,7 +146,7 @@ pub(crate) fn look(
             Ok(Reply { output, ..told(asked, &tag)? })
         }
         Question::OsdTree(asked) => told(asked, &osd::tree(map)),
-        Question::OsdDf(asked) => told(asked, &osd::df(state, context)),
+        Question::OsdDf(_) => Reply::of(&osd::df(state, context)),
         Question::BalancerStatus(asked) => told(asked, &balancer::report(&draft(), context)),
         Question::OsdPerf(asked) => told(asked, &osd_perf::latencies(state, context)),
         Question::OsdStat(asked) => told(asked, &osd::stat(map)),

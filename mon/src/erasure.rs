@@ -191,6 +191,7 @@ pub(crate) fn check(
         let Some(rule) = shard_rule(after, pool) else { continue };
         let name = &pool.name;
         let profile = pool.erasure();
+        crate::commands::compression::check(pool)?;
 
         // Stripes are useless without their maps, so the replicas must survive m failures too.
         if let Some(profile) = profile.filter(|profile| pool.size <= profile.m) {

@@ -1,33 +1,38 @@
 //! Scrub: do all copies agree? Deep scrub: can every block still be read?
 //!
 //! ```text
-//!   chunk held: writes to it wait
-//!      | every member describes its objects (build)
-//!      v
+//!   first pass: every member describes the chunk's objects (build), while writes go on
+//!      |                     | one has come
+//!      |                     v
+//!      |       second pass: writes wait, and the members read what has changed
+//!      v                     v
 //!   compare ----> errors counted, told; with repair: bad copies become missing ones
 //!      |          and recovery replaces them
 //!      v next chunk, until the PG's end
 //! ```
 //!
-//! A scrub runs while the PG is clean, one PG of an OSD at a time. Only its current chunk's objects
-//! wait. Each chunk is a unit of the OSD's budget. A scrub that is interrupted, or meets a pause,
-//! goes on from its last chunk if this OSD is still the primary.
+//! A scrub runs while the PG is clean, one PG of an OSD at a time. Each chunk is a unit of the OSD's
+//! budget. A scrub that is interrupted, or meets a pause, goes on from its last chunk if this OSD is
+//! still the primary. In a coded PG, and before level 4, writes wait during a single pass.
 
 mod build;
 mod compare;
+mod cursor;
 mod schedule;
 
 use crate::backfill::families;
 use crate::log::{Missing, encode_version, persist};
 use crate::pg::shared::{Admission, Task};
-use crate::pg::state::scrub::{Chunk, Run};
+use crate::pg::state::scrub::{Chunk, Pass, Run};
 use crate::pg::{Pg, PgContext};
+use bytes::Bytes;
 use compare::{Copies, Verdict};
 use nacre_admin::osd_daemon::pg::{Scheduled, ScrubKind};
+use nacre_extension::{SecondPass, carrier};
 use nacre_maps::Flag;
 use nacre_store::ObjectStore;
 use nacre_types::{EVersion, Instant, Needs, ObjectId, OsdId, mutant};
-use nacre_types::{Feature, buggify};
+use nacre_types::{Feature, buggify, reached};
 use nacre_wire::messages::{LogLevel, ScrubMap, ScrubRequest};
 use nacre_wire::{ObjectName, Transaction};
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,6 +46,8 @@ const DEEP_CHUNK_OBJECTS: usize = 4;
 const RETRY: Duration = Duration::from_secs(5);
 /// A chunk that takes longer is given up, so that writes go on.
 const CHUNK_TIME_MAX: Duration = Duration::from_secs(30);
+/// The same for a pass that holds no writes. On a hard disk, an object's snapshots can take minutes.
+const FIRST_PASS_TIME_MAX: Duration = Duration::from_secs(1800);
 
 impl Pg {
     /// The interval ended. What was found and wanted stays; what ran is wanted again.
@@ -99,7 +106,8 @@ impl Pg {
         let Some(Run { chunk: Some(chunk), .. }) = self.scrub.run_mut() else {
             return self.scrub_advance(ctx);
         };
-        if ctx.now.since(chunk.began) > CHUNK_TIME_MAX {
+        let limit = if chunk.pass.holds_writes() { CHUNK_TIME_MAX } else { FIRST_PASS_TIME_MAX };
+        if ctx.now.since(chunk.began) > limit {
             let whom: Vec<String> = chunk.waiting.iter().map(OsdId::to_string).collect();
             let text = format!("PG {}: scrub aborted, no reply from {}", self.id, whom.join(", "));
             ctx.log(LogLevel::Warning, text);
@@ -141,7 +149,8 @@ impl Pg {
             self.scrub.try_at(ctx.now);
             return;
         }
-        self.scrub.begin(deep, repair, self.members.acting.iter().copied().collect());
+        let members = self.members.acting.iter().copied().collect();
+        self.scrub.begin(deep, repair, members, self.info.history.last_scrub_ms);
         self.recovery_changed(ctx);
         self.next_chunk(ctx);
     }
@@ -176,13 +185,20 @@ impl Pg {
             Ok((_, end)) => end,
             Err(error) => return self.recovery_store_failed(ctx, &error),
         };
+
+        // Coding changes an object's data without changing its version.
+        let may_repeat = ctx.map.has(Feature::ResumableScrub) && self.coding.rules.is_none();
+        self.begin_pass(ctx, end, if may_repeat { Pass::First } else { Pass::Only });
+    }
+
+    fn begin_pass(&mut self, ctx: &mut PgContext<'_>, end: Bytes, pass: Pass) {
         let waiting: BTreeSet<OsdId> = self.members.acting.iter().copied().collect();
         let at_version = self.log.head();
         let (began, asked, maps) = (ctx.now, ctx.now, BTreeMap::new());
         let missing = self.peers.values().map(|peer| &peer.missing).chain([&self.missing]);
         let lacked = missing.flat_map(|set| set.iter().map(|(object, _)| object.clone())).collect();
         if let Some(run) = self.scrub.run_mut() {
-            run.chunk = Some(Chunk { end, began, asked, at_version, waiting, lacked, maps });
+            run.chunk = Some(Chunk { end, pass, began, asked, at_version, waiting, lacked, maps });
         }
         self.ask_members(ctx);
     }
@@ -197,18 +213,33 @@ impl Pg {
             scrub: *id,
             at_version: encode_version(chunk.at_version),
         };
+        let second = match chunk.pass {
+            Pass::Second { first } => Some(SecondPass { first }),
+            Pass::First | Pass::Outdated | Pass::Only => None,
+        };
         for osd in chunk.waiting.clone() {
             if osd == self.me {
-                self.on_scrub_request(ctx, osd, &request);
-            } else {
-                self.send(ctx, osd, request.clone());
+                self.on_scrub_request(ctx, osd, &request, second);
+                continue;
             }
+            let mut packet = ctx.packet(request.clone()).on(self.id);
+            if let Some(second) = second {
+                packet = carrier::attach(packet, second, ctx.map.level())
+                    .expect("a chunk has two passes only at a level that knows them");
+            }
+            self.send_packet(ctx, osd, packet);
         }
     }
 
-    /// Whether writes to the object wait for the chunk it is in.
-    pub(crate) fn scrub_holds(&self, object: &ObjectId) -> bool {
-        self.scrub.run().is_some_and(|run| run.covers(&object.head()))
+    /// Whether a write to the object must wait for the chunk it is in. If it need not, the chunk's
+    /// pass is outdated from now on.
+    pub(crate) fn scrub_holds(&mut self, object: &ObjectId) -> bool {
+        let run = self.scrub.run_mut().filter(|run| run.covers(&object.head()));
+        let Some(chunk) = run.and_then(|run| run.chunk.as_mut()) else { return false };
+        if chunk.pass == Pass::First && !mutant!(ScrubPassUnrepeated) {
+            chunk.pass = Pass::Outdated;
+        }
+        chunk.pass.holds_writes()
     }
 
     pub(crate) fn on_scrub_map(&mut self, ctx: &mut PgContext<'_>, from: OsdId, map: &ScrubMap) {
@@ -227,9 +258,21 @@ impl Pg {
             return;
         }
         chunk.maps.insert(from, objects);
-        if chunk.waiting.is_empty() {
-            self.compare_chunk(ctx);
+        match (chunk.waiting.is_empty(), chunk.pass) {
+            (false, _) => {}
+            (true, Pass::Outdated) => self.repeat_chunk(ctx),
+            (true, _) => self.compare_chunk(ctx),
         }
+    }
+
+    /// Begins the second pass. It has a new number, so that no reply to the first counts for it.
+    fn repeat_chunk(&mut self, ctx: &mut PgContext<'_>) {
+        reached("scrub: a chunk has a second pass");
+        let id = self.scrub.next_id();
+        let Some(run) = self.scrub.run_mut() else { return };
+        let Some(chunk) = run.chunk.take() else { return };
+        let first = std::mem::replace(&mut run.id, id);
+        self.begin_pass(ctx, chunk.end, Pass::Second { first });
     }
 
     fn compare_chunk(&mut self, ctx: &mut PgContext<'_>) {
@@ -289,9 +332,7 @@ impl Pg {
             run.repaired += repaired;
         }
         self.kick(ctx);
-        if last {
-            self.finish_scrub(ctx);
-        }
+        if last { self.finish_scrub(ctx) } else { self.store_scrub_cursor(ctx) }
     }
 
     /// Bad copies become missing ones; recovery replaces them by one whose checksums hold.

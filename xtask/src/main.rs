@@ -22,6 +22,7 @@ usage:
   cargo xtask sim ... [--threads N]                      uses only N CPUs
   cargo xtask sim --seed S [--trace | --hash | --marks] [--set KEY=VALUE]...   runs one seed
   cargo xtask sim --seed S --shrink [--minutes M]        takes away what a failing seed does not need
+  cargo xtask sim --ageing [--seed S] [--set years=N]    five years of nightly snapshots, with their figures
   cargo xtask sim --mutants [--mutant NAME] [--table]    bugs on purpose, and who catches each
   cargo xtask fuzz [TARGET] [--seconds N] [--keep]       coverage-guided fuzzing of every decoder, N seconds in all
   cargo xtask thrash [--minutes M] [--seed S] [--netns]  faults on real processes under fio and an object workload

@@ -67,6 +67,8 @@ metrics! {
         nacre_job_failed Gauge [kind name] "1 if the job's last run failed";
         nacre_osd_used_ratio Gauge [ceph_daemon]
             "Usage of the data device or of the index, whichever is fuller";
+        nacre_osd_fragmentation_ratio Gauge [ceph_daemon]
+            "Part of the free space that lies in runs of less than 1 MiB";
         nacre_osd_commit_latency_seconds Gauge [ceph_daemon]
             "Recent mean time to make a write durable. An idle OSD has no sample";
         nacre_osd_checksum_errors Gauge [ceph_daemon]
@@ -98,6 +100,8 @@ metrics! {
         nacre_pool_coded_bytes Gauge [pool_id]
             "The part of ceph_pool_stored that is erasure-coded. The rest is replicated";
         nacre_pool_shard_bytes Gauge [pool_id] "The part of ceph_pool_stored_raw that is shards";
+        nacre_pool_compression_saved_bytes Gauge [pool_id]
+            "Bytes that compression saves, before replication";
         nacre_pool_full Gauge [pool_id] "1 if the pool has reached its quota";
         nacre_pool_scrub_errors Gauge [pool_id]
             "Damaged replicas that scrubs found and that are not repaired";

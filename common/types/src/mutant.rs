@@ -366,6 +366,12 @@ mutants! {
     RewriteMissesUser "rewrite-misses-user" "a block moves although an object of another name maps it too",
     #[cfg(feature = "mutants")]
     SpillUnclaimed "spill-unclaimed" "a mount counts the blocks of the index's tables as free",
+    #[cfg(feature = "mutants")]
+    IndexReadsBlock "index-reads-block" "the reactor waits for the rows that the index does not have in memory",
+    #[cfg(feature = "mutants")]
+    ScrubResumesPastError "scrub-resumes-past-error" "a scrub goes on after a restart from beyond an error that it has not reported",
+    #[cfg(feature = "mutants")]
+    ScrubPassUnrepeated "scrub-pass-unrepeated" "a chunk is compared although it was written while the members read it",
 }
 
 /// Whether this is the bug that runs.

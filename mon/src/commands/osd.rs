@@ -10,6 +10,7 @@ use nacre_admin::osd::{
     Counts, Destroyable, Dump, Find, Fullness, Hierarchy, Ids, Instead, Item, Location, Lost, Map,
     New, Node, Osd, OsdSpace, Pinned, PrimaryAffinity, Registered, Reweight, Rm, Space, Stoppable,
 };
+use nacre_admin::space::FullOsdSpace;
 use nacre_crush::CrushMap;
 use nacre_maps::{
     AFFINITY_ONE, AuthEntry, Caps, Flag, OsdInfo, OsdMap, Ratios, WEIGHT_IN, WEIGHT_OUT,
@@ -347,7 +348,7 @@ fn osd_node(map: &OsdMap, crush: &CrushMap, id: OsdId, weight: f64, depth: u32) 
     }
 }
 
-pub(super) fn df(state: &Service, context: &Context<'_>) -> Fullness {
+pub(super) fn df(state: &Service, context: &Context<'_>) -> FullOsdSpace {
     let map = &state.osdmap;
     let (used_all, total_all) = context.memory.space();
     let average = if total_all == 0 { 0.0 } else { used_all as f64 / total_all as f64 };
@@ -381,7 +382,7 @@ pub(super) fn df(state: &Service, context: &Context<'_>) -> Fullness {
                 .map_or(0.0, |host| f64::from(host.index_permille()) / 10.0),
         }
     };
-    Fullness {
+    let fullness = Fullness {
         nodes: map.osds().map(space).collect(),
         summary: Space {
             total_kb: total_all / 1024,
@@ -389,7 +390,11 @@ pub(super) fn df(state: &Service, context: &Context<'_>) -> Fullness {
             total_kb_avail: total_all.saturating_sub(used_all) / 1024,
             average_utilization: average * 100.0,
         },
-    }
+    };
+    let stores = context.memory.stores.iter();
+    let shares =
+        stores.map(|(id, store)| (id.to_string(), f64::from(store.fragmented_permille) / 10.0));
+    FullOsdSpace::new(fullness, shares.collect())
 }
 
 /// Counts of OSDs: all, up, in.

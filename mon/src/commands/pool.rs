@@ -1,7 +1,7 @@
 //! Pools: made, changed, removed; self-managed snapshots.
 
 use super::upgrade::require_finished;
-use super::{Context, Done, Failure};
+use super::{Context, Done, Failure, compression};
 use crate::draft::Draft;
 use crate::erasure::{self, user_pools};
 use crate::failure_domain;
@@ -428,6 +428,7 @@ pub(super) fn set(
             }
         }
         _ if erasure::SETTINGS.contains(&var) => erasure::set(draft, context, id, var, val)?,
+        _ if compression::SETTINGS.contains(&var) => compression::set(draft, &mut new, var, val)?,
         "target_max_bytes" | "quota_max_bytes" => {
             new.quota_bytes_max = val.parse().map_err(|_| {
                 Failure::invalid(format!(
@@ -446,7 +447,8 @@ pub(super) fn set(
             let Some((_, kind)) = FREE_OPTIONS.iter().find(|(known, _)| *known == other) else {
                 let known: Vec<&str> = FREE_OPTIONS.iter().map(|(known, _)| *known).collect();
                 let shown: String = other.chars().take(60).collect();
-                let known = [&known[..], &erasure::SETTINGS].concat().join(", ");
+                let known =
+                    [&known[..], &compression::SETTINGS, &erasure::SETTINGS].concat().join(", ");
                 let text = format!(
                     "pools have no setting '{shown}'; there are size, min_size, pg_num, rule, quota_max_bytes, \
                              quota_max_objects, {known}"

@@ -9,6 +9,7 @@ use crate::service::Service;
 use nacre_admin::erasure::{CodedPool, FullSpace};
 use nacre_admin::follow::LogFrom;
 use nacre_admin::full_status::FullOverview;
+use nacre_admin::space::CompressedPool;
 use nacre_admin::status::{
     Finding, Findings, Health, InState, Level, Line, Log, LogLast, LogLine, LogLines, Mons, Osds,
     Overview, Pgs, PoolSpace, PoolStats, Space, Summary, Totals,
@@ -51,7 +52,8 @@ pub(super) fn status(state: &Service, context: &Context<'_>) -> FullOverview {
 }
 
 fn raw_bytes(pool: &Pool, used: &PoolUse) -> u64 {
-    used.allocated.saturating_mul(pool.size.into()).saturating_add(used.shard_bytes)
+    let replica = used.allocated.saturating_sub(used.saved);
+    replica.saturating_mul(pool.size.into()).saturating_add(used.shard_bytes)
 }
 
 fn coded_pools(state: &Service, context: &Context<'_>) -> Vec<CodedPool> {
@@ -143,7 +145,21 @@ pub(super) fn df(state: &Service, context: &Context<'_>) -> FullSpace {
         }
     });
     let stats = Totals { total_bytes: total, total_avail_bytes: avail, total_used_bytes: used };
-    FullSpace::new(Space { stats, pools: pools.collect() }, coded_pools(state, context))
+    let mut full =
+        FullSpace::new(Space { stats, pools: pools.collect() }, coded_pools(state, context));
+    full.compressed_pools = user_pools(&state.osdmap)
+        .filter_map(|(id, pool)| compressed_pool(pool, usage.get(&id).copied().unwrap_or_default()))
+        .collect();
+    full
+}
+
+/// A pool stays listed after `compression_mode none`, until its compressed data is gone.
+fn compressed_pool(pool: &Pool, used: PoolUse) -> Option<CompressedPool> {
+    let mut row = CompressedPool::default();
+    row.pool = pool.name.clone();
+    row.algorithm = pool.compression().or((used.saved > 0).then_some("none"))?.into();
+    (row.plain_bytes, row.saved_bytes) = (used.allocated, used.saved);
+    Some(row)
 }
 
 fn level(kept: i32) -> Level {

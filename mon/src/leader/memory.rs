@@ -153,6 +153,8 @@ pub(crate) struct PoolUse {
     pub coded: u64,
     /// The rest in whole blocks.
     pub allocated: u64,
+    /// The part of `allocated` that compression saves.
+    pub saved: u64,
     /// Of all shards.
     pub shard_bytes: u64,
     pub degraded: u64,
@@ -270,6 +272,7 @@ impl Memory {
         self.follow_moves(map);
         self.follow_splits(map);
         self.osds.retain(|&osd, _| map.is_up(osd));
+        self.stores.retain(|&osd, _| map.is_up(osd));
         self.pool_io.retain(|&pool, _| map.pool(pool).is_some());
         self.reports.retain(map);
         self.boots.retain(|&osd, boot| !map.is_up(osd) && now.since(boot.at) < STALE_AFTER);
@@ -349,6 +352,9 @@ impl Memory {
                 pool.bytes = pool.bytes.saturating_add(report.copied_bytes());
                 pool.allocated =
                     pool.allocated.saturating_add(report.bytes().max(report.copied_bytes()));
+                let store = self.stores.get(&report.from);
+                let saved = store.and_then(|store| store.saved_bytes.get(&pg.as_u64()));
+                pool.saved = pool.saved.saturating_add(report.bytes().min(*saved.unwrap_or(&0)));
             }
             pool.degraded = pool.degraded.saturating_add(report.degraded());
             pool.misplaced = pool.misplaced.saturating_add(stat.misplaced);

@@ -123,6 +123,10 @@ fn osds(state: &Service, context: &Context<'_>, samples: &mut Samples) {
         samples.add_u64(table::ceph_osd_stat_bytes_used, osd, stats.used_bytes);
         samples.add(table::nacre_osd_used_ratio, osd, ratio(stats.used_permille()));
         samples.add_u64(table::nacre_osd_checksum_errors, osd, stats.checksum_errors);
+        if let Some(store) = context.memory.stores.get(&id) {
+            let share = ratio(store.fragmented_permille);
+            samples.add(table::nacre_osd_fragmentation_ratio, osd, share);
+        }
         let recent = context.memory.latency(context.now, id);
         if let Some(mean_ns) = recent.commit_ns.checked_div(recent.commits) {
             samples.add(table::nacre_osd_commit_latency_seconds, osd, mean_ns as f64 / 1e9);
@@ -171,7 +175,8 @@ fn pools(state: &Service, context: &Context<'_>, samples: &mut Samples) {
             Some(profile) => ("erasure", format!("ec:{profile}")),
             None => ("replicated", format!("replica:{}", pool.size)),
         };
-        let labels = [&id.to_string(), &name, kind, &description, "none"];
+        let mode = pool.options.get(Pool::COMPRESSION_MODE).map_or("none", String::as_str);
+        let labels = [&id.to_string(), &name, kind, &description, mode];
         samples.add(table::ceph_pool_metadata, &labels, 1);
         let io = context.memory.pool_io.get(&PoolId(id)).copied().unwrap_or_default();
         let mut values = vec![
@@ -190,6 +195,7 @@ fn pools(state: &Service, context: &Context<'_>, samples: &mut Samples) {
             values.extend([
                 (table::nacre_pool_coded_bytes, space.coded),
                 (table::nacre_pool_shard_bytes, space.shard_bytes),
+                (table::nacre_pool_compression_saved_bytes, space.saved),
                 (table::ceph_pool_stored, stats.stored),
                 (table::ceph_pool_stored_raw, stats.bytes_used),
                 (table::ceph_pool_bytes_used, stats.bytes_used),

@@ -42,7 +42,7 @@ impl Mon {
                 leader.memory.links.hear(now, osd);
             }
             if runs {
-                leader.memory.stores.insert(osd, extensions.get().cloned().unwrap_or_default());
+                leader.memory.stores.extend(extensions.get().cloned().map(|store| (osd, store)));
                 leader
                     .memory
                     .links

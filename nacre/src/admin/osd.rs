@@ -5,6 +5,7 @@ use crate::output::{self, Format};
 use clap::Subcommand;
 use nacre_admin::osd_daemon::perf::Perf;
 use nacre_admin::osd_daemon::status::{ClearErrors, Status};
+use nacre_admin::space::FullOsdDf;
 use nacre_admin::text::outline;
 use nacre_admin::{Answer as _, Word, balancer, fence, growth, osd, osd_perf, pg};
 use nacre_client::{ErrorCode, OpError};
@@ -207,7 +208,7 @@ pub enum OsdCommand {
 /// The table also shows drains. In JSON, `status` stays `up` or `down`.
 fn df(context: &Context) -> anyhow::Result<()> {
     if matches!(context.format, Format::Json) {
-        return context.run(&osd::Df {});
+        return context.run(&FullOsdDf::default());
     }
     let (mut df, drains) = context.with_cluster(async |cluster: nacre_client::Cluster| {
         let drains = match cluster.ask(&balancer::Status {}).await {
@@ -215,9 +216,9 @@ fn df(context: &Context) -> anyhow::Result<()> {
             Err(error) if error.code == ErrorCode::InvalidArgument => Vec::new(),
             report => report?.draining,
         };
-        Ok((cluster.ask(&osd::Df {}).await?, drains))
+        Ok((cluster.ask(&FullOsdDf::default()).await?, drains))
     })?;
-    for osd in &mut df.nodes {
+    for osd in &mut df.fullness.nodes {
         if let Some(drain) = drains.iter().find(|drain| drain.id == osd.id) {
             osd.status += if drain.done { ",drained" } else { ",draining" };
         }

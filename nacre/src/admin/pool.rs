@@ -22,7 +22,8 @@ pub enum PoolCommand {
         /// One of size, min_size, pg_num, bulk, rule, quota_max_bytes, quota_max_objects, nodelete,
         /// nosizechange, noscrub, nodeep-scrub, recovery_priority (-10 to 10), and, in seconds, scrub_min_interval,
         /// scrub_max_interval and deep_scrub_interval. For erasure coding: erasure, erasure_rule,
-        /// erasure_idle_seconds and erasure_min_bytes.
+        /// erasure_idle_seconds and erasure_min_bytes. For compression: compression_mode (none,
+        /// aggressive or force) and compression_algorithm (lz4 or zstd).
         key: String,
         /// New value: a number, the name of a CRUSH rule, or true or false. quota_max_bytes also
         /// takes a size such as 50G, and a setting in seconds a duration such as 7d. 0 removes a

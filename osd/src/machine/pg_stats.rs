@@ -100,7 +100,9 @@ impl Pg {
         if let Some(pool) = ctx.map.pool(self.id.pool).filter(|pool| self.id.seed < pool.pg_num)
             && let Some(allocated) = ctx.store.allocated_bytes(self.id, pool.pg_num)
         {
-            stats.replica_bytes.insert(self.id.as_u64(), allocated);
+            // A move writes plain data, so the monitors must plan without the saving.
+            let plain = allocated + ctx.store.saved_bytes(self.id, pool.pg_num);
+            stats.replica_bytes.insert(self.id.as_u64(), plain);
             if self.is_primary()
                 && let omap @ 1.. = ctx.store.omap_bytes(self.id, pool.pg_num)
             {

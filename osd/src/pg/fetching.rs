@@ -5,7 +5,7 @@ use super::PgContext;
 use super::shared::Task;
 use crate::token::Purpose;
 use nacre_store::ObjectStore;
-use nacre_types::{PgId, reached};
+use nacre_types::{PgId, mutant, reached};
 
 /// Each fetch leads to further rows: an onode, its shards, their counts. After so many the work runs
 /// anyway, because it may need more rows than the cache can keep.
@@ -36,7 +36,10 @@ impl PgContext<'_> {
         if fetching.is_waiting {
             return false;
         }
-        if fetching.rounds >= ROUNDS_MAX || self.store.rehearse(&mut work) {
+        if fetching.rounds >= ROUNDS_MAX
+            || mutant!(IndexReadsBlock)
+            || self.store.rehearse(&mut work)
+        {
             fetching.rounds = 0;
             return true;
         }

@@ -163,6 +163,7 @@ impl Pg {
         // A split leaves the parent's stored log as it is.
         pg.log.void_foreign(id, pg.pg_num);
         pg.recount = store.meta_get(id, super::counts::ESTIMATED)?.map(|_| Default::default());
+        pg.load_scrub_cursor(store)?;
         pg.lease = Lease::after_restart(now, lease, holders);
         pg.written_epoch = pg.epoch;
         pg.dirty = false;

@@ -6,7 +6,9 @@ use crate::pg::state::gate::Work;
 use crate::pg::state::recovery::Recovery;
 use crate::pg::state::transfers::Waiting;
 use crate::pg::{Pg, PgContext, Readiness, RecoverySummary};
+use nacre_extension::receive;
 use nacre_store::StoreError;
+use nacre_types::EntityKind::Osd;
 use nacre_types::{Instant, Needs, ObjectId, OsdId, mutant};
 use nacre_wire::{Data, ErrorCode, Message, Packet};
 use std::collections::BTreeSet;
@@ -64,7 +66,9 @@ impl Pg {
                 self.on_backfill_ack(ctx, from, progress)
             }
             Message::ScrubRequest(request) if from_primary => {
-                self.on_scrub_request(ctx, from, request)
+                // The OSD has checked the extensions when the packet arrived.
+                let found = receive(&packet.message, &packet.data, Osd, Osd).unwrap_or_default();
+                self.on_scrub_request(ctx, from, request, found.get().copied())
             }
             Message::ScrubMap(map) if primary => self.on_scrub_map(ctx, from, map),
             _ => {}
@@ -230,7 +234,7 @@ impl Pg {
         self.not_held(object)
     }
 
-    fn not_held(&self, object: &ObjectId) -> Readiness {
+    fn not_held(&mut self, object: &ObjectId) -> Readiness {
         if self.backfill_holds(object) {
             return Readiness::Wait(Needs::ObjectBackfill);
         }

@@ -8,6 +8,7 @@ use crate::pg::state::scrub::{Builder, Current};
 use crate::pg::{Pg, PgContext};
 use crate::token::{PgPurpose, PgRows, Purpose};
 use bytes::Bytes;
+use nacre_extension::SecondPass;
 use nacre_store::{OSD_META, ObjectStore, StoreError};
 use nacre_types::{BLOCK_U64, ObjectId, OsdId, PgId, RangeSet, checksum, fnv1a64};
 use nacre_wire::messages::{LogLevel, ScrubMap, ScrubObject, ScrubRequest};
@@ -20,6 +21,8 @@ const READ_BYTES: u64 = 512 << 10;
 /// The digest of an object's data takes the checksums of so many blocks at a time.
 const DIGEST_BLOCKS: usize = 128;
 const OMAP_PAGE: usize = 1000;
+/// The most objects whose description a copy keeps for a second pass.
+const DESCRIBED_MAX: usize = 4096;
 
 /// What the index of series says of an object is looked at, too: nobody else would notice.
 fn mend_index(ctx: &mut PgContext<'_>, object: &ObjectId) {
@@ -50,6 +53,7 @@ impl Pg {
         ctx: &mut PgContext<'_>,
         from: OsdId,
         request: &ScrubRequest,
+        second: Option<SecondPass>,
     ) {
         let scrub = &mut self.scrub;
         if scrub
@@ -59,6 +63,11 @@ impl Pg {
         {
             return;
         }
+
+        let is_first = |(asked, _): &(ScrubRequest, _)| {
+            second.is_some_and(|second| second.first == asked.scrub) && asked.after == request.after
+        };
+        let earlier = scrub.described.take().filter(is_first).unwrap_or_default().1;
         scrub.builder = Some(Builder {
             to: from,
             request: request.clone(),
@@ -67,6 +76,7 @@ impl Pg {
             current: None,
             previous: None,
             done: Vec::new(),
+            earlier,
             fetching: Default::default(),
             omap: (0, None),
         });
@@ -154,10 +164,14 @@ impl Pg {
             let described =
                 has_more.and_then(|_| describe(ctx.store, &object, deep.then_some(omap_digest)));
             match described {
-                Ok(record) if deep && record.size > 0 => {
-                    builder.current =
-                        Some(begin(ctx.store, object, record, builder.previous.take()));
-                }
+                Ok(record) if deep && record.size > 0 => match unchanged(&builder.earlier, &record)
+                {
+                    Some(known) => builder.done.push(known.clone()),
+                    None => {
+                        let previous = builder.previous.take();
+                        builder.current = Some(begin(ctx.store, object, record, previous));
+                    }
+                },
                 Ok(record) => {
                     builder.done.push(ScrubObject { data_crc: deep.then_some(0), ..record })
                 }
@@ -177,6 +191,10 @@ impl Pg {
             }
         }
         let Some(builder) = self.scrub.builder.take() else { return };
+        // The last chunk's description stays in memory until the next scrub.
+        if builder.request.deep && builder.done.len() <= DESCRIBED_MAX {
+            self.scrub.described = Some((builder.request.clone(), builder.done.clone()));
+        }
         let map = ScrubMap {
             interval: builder.request.interval,
             scrub: builder.request.scrub,
@@ -245,6 +263,13 @@ impl Pg {
     }
 }
 
+/// The first pass's description of an object, if it was readable and differs in nothing but its data's
+/// checksum, which `record` lacks. Every write changes the version.
+fn unchanged<'e>(earlier: &'e [ScrubObject], record: &ScrubObject) -> Option<&'e ScrubObject> {
+    let known = earlier.iter().find(|known| known.object == record.object)?;
+    (*known == ScrubObject { data_crc: known.data_crc, ..record.clone() }).then_some(known)
+}
+
 /// Begins with an object's data. Blocks that it shares with the object before were just verified.
 /// An object's clones lie next to each other, so a block is read once for all its snapshots.
 fn begin(
@@ -254,7 +279,12 @@ fn begin(
     previous: Option<Current>,
 ) -> Current {
     let (mut crcs, mut verified) = (vec![0; blocks(0..record.size).end], RangeSet::new());
-    if let Some(previous) = previous.filter(|previous| previous.object.hash == object.hash) {
+    // In a first pass, it may have been written since it was read.
+    let is_usable = |previous: &Current| {
+        let version = || stored_version(store, &previous.object).map(crate::log::encode_version);
+        previous.object.hash == object.hash && version() == Ok(previous.record.version)
+    };
+    if let Some(previous) = previous.filter(is_usable) {
         // If a map does not decode, nothing is shared, and the read reports the damage.
         let mut shared = store.shared_ranges(&previous.object, &object).unwrap_or_default();
         shared.remove(record.size, u64::MAX);

@@ -48,6 +48,7 @@ impl<K: Kv> Store<K> {
             || bytes <= self.journal.room()
                 && self.deferred.kept_bytes() <= self.config.deferred_bytes_max
                 && self.overlay.settled.bytes() <= settled_max
+                && !self.is_index_behind()
     }
 
     /// Writes the oldest record that waits, if it can begin.

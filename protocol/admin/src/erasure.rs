@@ -1,5 +1,6 @@
 //! Erasure-coded pools. The queries send released requests, and read more of their replies.
 
+use crate::space::{CompressedPool, compression_text};
 use crate::text::{Table, human_bytes};
 use crate::{Answer, Command, pg, pool, status};
 use nacre_types::OsdId;
@@ -77,26 +78,30 @@ pub struct FullSpace {
     pub space: status::Space,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coded_pools: Vec<CodedPool>,
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub compressed_pools: Vec<CompressedPool>,
 }
 
 impl FullSpace {
     /// The reply with these parts.
     pub fn new(space: status::Space, coded_pools: Vec<CodedPool>) -> FullSpace {
-        FullSpace { space, coded_pools }
+        FullSpace { space, coded_pools, compressed_pools: Vec::new() }
     }
 }
 
 impl Answer for FullSpace {
     fn text(&self) -> String {
+        let text = self.space.text() + &compression_text(&self.compressed_pools);
         if self.coded_pools.is_empty() {
-            return self.space.text();
+            return text;
         }
         let mut table = Table::new(&["POOL", "ERASURE", "CODED", "REPLICATED", "RAW"]);
         for one in &self.coded_pools {
             let bytes = [one.coded_bytes, one.replicated_bytes, one.raw_bytes].map(human_bytes);
             table.row([one.pool.clone(), one.erasure.clone()].into_iter().chain(bytes));
         }
-        format!("{}\nerasure coding:\n{}", self.space.text(), table.render())
+        format!("{text}\nerasure coding:\n{}", table.render())
     }
 }
 

@@ -48,6 +48,8 @@ pub mod retention;
 pub mod s3;
 pub mod schedule;
 pub mod sites;
+#[doc(hidden)]
+pub mod space;
 pub mod stale;
 pub mod status;
 pub mod subvolume;

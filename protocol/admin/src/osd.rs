@@ -270,8 +270,15 @@ pub struct Space {
 
 impl Answer for Fullness {
     fn text(&self) -> String {
+        self.table(&BTreeMap::new())
+    }
+}
+
+impl Fullness {
+    /// Scripts may count columns, so that of the fragmentation is the last.
+    pub(crate) fn table(&self, fragmentation: &BTreeMap<String, f64>) -> String {
         let mut table = Table::new(&[
-            "OSD", "CLASS", "SIZE", "USED", "FREE", "USE%", "INDEX%", "PGS", "STATUS",
+            "OSD", "CLASS", "SIZE", "USED", "FREE", "USE%", "INDEX%", "PGS", "STATUS", "FRAG%",
         ]);
         for osd in &self.nodes {
             // A down OSD reports nothing, and must not look empty.
@@ -287,6 +294,7 @@ impl Answer for Fullness {
                 reported(format!("{:.1}", osd.index_utilization)),
                 reported(osd.pgs.to_string()),
                 osd.status.clone(),
+                fragmentation.get(&osd.name).map_or("-".into(), |share| format!("{share:.1}")),
             ]);
         }
         table.render()

@@ -108,7 +108,12 @@ impl Pool {
         };
         let all = serde_json::to_value(self).ok()?;
         let option = || self.options.get(name).map(|value| value.as_str().into());
-        all.get(name).cloned().or_else(option).or_else(|| (var == "erasure").then(|| "none".into()))
+        let default = || match var {
+            "erasure" | "compression_mode" => Some("none".into()),
+            "compression_algorithm" => Some("lz4".into()),
+            _ => None,
+        };
+        all.get(name).cloned().or_else(option).or_else(default)
     }
 }
 

@@ -62,6 +62,14 @@ pub struct StoreReport {
     pub fragmented_permille: u32,
 }
 
+/// A scrub's chunk was written while the members described it, and is asked for again.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct SecondPass {
+    /// The `scrub` number of the first request. What it has read and is unchanged need not be read again.
+    #[prost(uint64, tag = "1")]
+    pub first: u64,
+}
+
 /// What is wrong with the link to a peer, from the least to the most severe.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum LinkState {

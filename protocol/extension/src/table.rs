@@ -150,6 +150,7 @@ extensions! {
     5005 Reach         PartialPartitions Field    [OsdStats]     mon [Osd] osd []       mds []    client []
     5006 ShardReport   ErasureCoding     Field    [OsdStats]     mon [Osd] osd []       mds []    client []
     5007 StoreReport   Compression       Field    [OsdStats]     mon [Osd] osd []       mds []    client []
+    5008 SecondPass    ResumableScrub    Field    [ScrubRequest] mon []    osd [Osd]    mds []    client []
 
     6000 BadLinks      PartialPartitions Embedded [OsdBoot]      mon [Osd] osd []       mds []    client []
     6001 TcpOnly       PartialPartitions Embedded [MonHello]     mon [Mon] osd []       mds []    client []

@@ -102,12 +102,25 @@ impl Pool {
         self.options.get(name).is_some_and(|value| value == "true")
     }
 
+    /// The option that turns compression on.
+    #[doc(hidden)]
+    pub const COMPRESSION_MODE: &str = "compression_mode";
+    /// The option that chooses the algorithm.
+    #[doc(hidden)]
+    pub const COMPRESSION_ALGORITHM: &str = "compression_algorithm";
+
     /// The algorithm with which OSDs compress the pool's data: `lz4` or `zstd`.
     #[doc(hidden)]
     pub fn compression(&self) -> Option<&str> {
-        let option = |name: &str| self.options.get(name).map(String::as_str);
-        let is_on = matches!(option("compression_mode"), Some("aggressive" | "force"));
-        is_on.then(|| option("compression_algorithm").unwrap_or("lz4"))
+        Self::compression_in(&self.options)
+    }
+
+    /// The same, for a pool with these options.
+    #[doc(hidden)]
+    pub fn compression_in(options: &BTreeMap<String, String>) -> Option<&str> {
+        let option = |name: &str| options.get(name).map(String::as_str);
+        let is_on = matches!(option(Self::COMPRESSION_MODE), Some("aggressive" | "force"));
+        is_on.then(|| option(Self::COMPRESSION_ALGORITHM).unwrap_or("lz4"))
     }
 
     /// An option in seconds, at most ten years. `None` if it is unset, or 0 as in Ceph.

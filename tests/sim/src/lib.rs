@@ -4,6 +4,7 @@
 //! seed: whatever it finds is found again. See `docs/internals/testing.md` for what is broken and
 //! what is checked.
 
+pub mod ageing;
 pub mod checkers;
 pub mod cluster;
 pub mod combined;

@@ -128,6 +128,7 @@ pub fn is_evidence(bug: Mutant, caught: &Caught) -> bool {
 fn checker_of(failure: &str) -> &'static str {
     let signs = [
         ("restores: ", "restores"),
+        ("ageing: ", "ageing"),
         ("qos: ", "qos"),
         ("shards: ", "shards"),
         ("ranges: ", "ranges"),
@@ -219,6 +220,7 @@ fn options(bug: Mutant, seed: u64) -> Options {
         // Only then can the power go between two transactions of one split.
         SplitParentFirst => nth_seed_arming("store: short record", seed),
         RewriteUndoesWrite | RewriteMissesUser => nth_seed_arming("store: needless rewrites", seed),
+        SpillUnclaimed => nth_seed_arming("osd: spilled index", seed),
         _ => seed,
     };
     let busy = busy(seed);
@@ -414,6 +416,7 @@ fn options(bug: Mutant, seed: u64) -> Options {
         | ShardUserUncounted | SpaceLogCutEarly => {
             Options { faults: faults("crash"), images: true, ..busy }
         }
+        SpillUnclaimed => Options { faults: faults("crash,buggify"), images: true, ..busy },
         // A write has to come while the rewrite waits for the disk.
         RewriteUndoesWrite => Options {
             faults: faults("buggify"),

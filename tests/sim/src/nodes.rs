@@ -9,7 +9,7 @@ mod osd;
 pub use client::ClientNode;
 pub use hostile::HostileNode;
 pub use mon::{MonDisk, MonNode};
-pub use osd::{OsdDisk, OsdNode, Refusal};
+pub use osd::{DiskCounts, OsdDisk, OsdNode, Refusal};
 
 use crate::world::{Input, Node, Output};
 use nacre_types::{Epoch, Instant, PgId};

@@ -56,6 +56,8 @@ pub enum Output {
         packet: Packet,
     },
     CloseSession(SessionId),
+    /// The process waits for its disk for so long, and handles nothing meanwhile.
+    Stall(Duration),
     /// Worth a line in the trace.
     Log(String),
     /// The process ended by itself.
@@ -179,6 +181,8 @@ pub struct World<N> {
     /// Up to how far monotonic clocks drift, and what draws it; clients' do not, they measure.
     pub drift_ppm_max: u64,
     clock_rng: Rng,
+    /// Idle time that all wall clocks have jumped over.
+    pub(crate) skipped_ms: u64,
     /// By how much wall clocks are off, in milliseconds.
     skew_ms: BTreeMap<NodeId, i64>,
     /// The most by which an OSD's wall clock has been off. The workloads share it.
@@ -219,6 +223,7 @@ impl<N: Node> World<N> {
             marks: BTreeMap::new(),
             drift_ppm_max: 0,
             clock_rng,
+            skipped_ms: 0,
             skew_ms: BTreeMap::new(),
             osd_skew_ms_max: Default::default(),
         }
@@ -226,7 +231,7 @@ impl<N: Node> World<N> {
 
     /// What a clock shows that is not off.
     pub fn wall_ms(&self) -> u64 {
-        WALL_START_MS + self.now.as_millis()
+        WALL_START_MS + self.skipped_ms + self.now.as_millis()
     }
 
     fn wall_ms_at(&self, id: NodeId) -> u64 {
@@ -550,6 +555,7 @@ impl<N: Node> World<N> {
             match output {
                 Output::Send { to, packet } => self.send(id, to, packet),
                 Output::CloseSession(session) => self.network.close(self.now, session),
+                Output::Stall(duration) => self.pause(id, duration),
                 Output::Log(text) => {
                     self.trace.note(self.now, format_args!("{id}: {text}"));
                     if text.starts_with(nacre_osd::objects::series::CORRECTED) {

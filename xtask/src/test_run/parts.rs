@@ -41,7 +41,12 @@ pub const SCRIPTS: &[Script] = &[
     Script { needs_binary: true, ..script("ceph", true, "tests/ceph/boundary") },
     script("semver", true, "tests/semver"),
     // CI has no time to optimize the simulator.
-    script("short-sweep", true, r#""$CARGO_TARGET_DIR/debug/nacre-sim" --from 3 --seeds 6"#),
+    script(
+        "short-sweep",
+        true,
+        r#"sim=$CARGO_TARGET_DIR/debug/nacre-sim
+            "$sim" --from 3 --seeds 6 && "$sim" --ageing --set short=1"#,
+    ),
     script(
         SWEEP,
         true,

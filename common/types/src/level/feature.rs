@@ -98,6 +98,7 @@ features! {
     4 SharedShards "Snapshots that take index space only for what has changed"
     4 StoredFreeSpace "OSDs that start without reading their whole index"
     4 IndexSpill "An index that grows into the data area"
+    4 ResumableScrub "Scrubs that go on after a restart, and read while clients write"
     4 Compression "Compression, and reports of fragmentation"
 }
 

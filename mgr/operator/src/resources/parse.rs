@@ -57,11 +57,15 @@ pub fn parse_with_erasure<S: Spec>(
     api: Api,
     spec: &Value,
 ) -> Result<(Parsed<S>, Option<ErasureProfile>), Invalid> {
-    let Parsed { spec: mut rest, ignored } = Any::parse(api, S::KIND, spec)?;
+    let Parsed { spec: mut rest, mut ignored } = Any::parse(api, S::KIND, spec)?;
     let spec = validated(&rest)?;
 
     // The view must say everything else that the spec says, or the caller would ignore a field.
     let erasure = rest.data_pool_mut().and_then(|pool| pool.erasure_coded.take());
+    if rest.data_pool_mut().and_then(|pool| pool.compression.take()).is_some_and(|it| it != "none")
+    {
+        ignored.push("spec: this view has no place for the pool's compression".into());
+    }
     if let Any::Cluster(cluster) = &mut rest {
         cluster.storage.encrypted.take_if(|is_encrypted| !*is_encrypted);
     }

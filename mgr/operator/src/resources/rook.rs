@@ -24,6 +24,9 @@ pub(super) fn translate(kind: Kind, spec: &mut Value) -> Result<Vec<String>, Inv
     } else if kind == Kind::ObjectStore {
         cover_metadata_pool(spec)?;
     }
+    if kind != Kind::Cluster {
+        move_compression(kind, spec)?;
+    }
     let mut ignored = Vec::new();
     for (prefix, table) in fields::of(kind) {
         apply_table(prefix, table, spec, &mut ignored)?;
@@ -69,6 +72,40 @@ pub(super) fn remove_unused_sections(kind: Kind, spec: &mut Value) {
         let coding = take(first, "", "erasureCoded").unwrap_or(json!({}));
         *first = json!({"erasureCoded": coding});
     }
+}
+
+/// Moves the compression settings of the data pool. Those that can have no effect stay, so that the
+/// status names them.
+fn move_compression(kind: Kind, spec: &mut Value) -> Result<(), Invalid> {
+    let (pointer, path) = match kind {
+        Kind::BlockPool => ("", "spec"),
+        Kind::ObjectStore => ("/dataPool", "spec.dataPool"),
+        _ if spec["dataPools"][1].is_null() => ("/dataPools/0", "spec.dataPools[0]"),
+        _ => return Ok(()),
+    };
+    let Some(pool) = spec.pointer_mut(pointer).filter(|it| is_off(&it["erasureCoded"])) else {
+        return Ok(());
+    };
+
+    // In Rook, the deprecated field overrides the parameter.
+    let modes = [&pool["compressionMode"], &pool["parameters"]["compression_mode"]];
+    let mode = modes.into_iter().find_map(|it| it.as_str().filter(|mode| !mode.is_empty()));
+    let algorithm = pool["parameters"]["compression_algorithm"].as_str().unwrap_or("lz4");
+    let compression = match (mode, algorithm) {
+        (Some("none"), _) => json!("none"),
+        (Some("aggressive" | "force"), "lz4" | "zstd") => json!(algorithm),
+        (Some("aggressive" | "force"), _) => {
+            let path = format!("{path}.parameters.compression_algorithm");
+            return Err(Invalid::at(&path, "use lz4 or zstd"));
+        }
+        _ => return Ok(()),
+    };
+
+    take(pool, "", "compressionMode");
+    take(pool, "/parameters", "compression_mode");
+    take(pool, "/parameters", "compression_algorithm");
+    pool["compression"] = compression;
+    Ok(())
 }
 
 /// A coded store keeps its metadata as replicas in the data pool, so those must be as safe as

@@ -102,6 +102,36 @@ impl Round<'_> {
         is_due.then(|| Step::Convert(pool, wanted.unwrap_or("none".into())))
     }
 
+    /// The step that gives a resource's pool the compression of its spec.
+    pub fn compression(
+        &self,
+        resource: &Custom,
+        plan: &Plan,
+        report: &Report,
+    ) -> Option<Step<'static>> {
+        let (pool, spec) = resource.data_pool()?;
+        // The monitors refuse a profile for a compressed pool.
+        let wanted = spec.compression.as_deref().or(spec.erasure_coded.map(|_| "none"))?;
+        let phase = plan.resources.get(&(resource.kind, resource.name().into()))?.phase;
+        let is_due = matches!(phase, Phase::Ready | Phase::Progressing)
+            && report.compressions.get(&pool)? != wanted;
+        is_due.then(|| Step::Compress(pool, wanted.into()))
+    }
+
+    /// `algorithm` may be `none`.
+    pub async fn compress(&self, pool: &str, algorithm: &str) -> Result<()> {
+        let (cluster, mut mode) = (self.cluster()?, "none");
+        let set = |var: &str, val: &str| {
+            let (var, val) = (var.into(), val.to_owned().into());
+            pool::Set { pool: pool.into(), var, val, yes: false }
+        };
+        if algorithm != "none" {
+            cluster.ask(&set(nacre_maps::Pool::COMPRESSION_ALGORITHM, algorithm)).await?;
+            mode = "aggressive";
+        }
+        Ok(cluster.ask(&set(nacre_maps::Pool::COMPRESSION_MODE, mode)).await?)
+    }
+
     /// The spec counts as the confirmation that one parity shard needs.
     pub async fn convert(&self, pool: &str, profile: &str) -> Result<()> {
         let (var, val) = (nacre_maps::Pool::ERASURE.into(), profile.to_owned().into());

@@ -241,6 +241,8 @@ impl<'a> Reconciler<'a> {
             plan = plan_with(&desired, &observed, &layout);
         }
         let mut steps = round.steps(&plan.actions, &observed, report.as_ref())?;
+        let compression = |one| round.compression(one, &plan, report.as_ref()?);
+        steps.extend(resources.iter().filter_map(compression));
         let conversion = |one| round.conversion(one, &plan, report.as_ref()?);
         steps.extend(resources.iter().filter_map(conversion));
         for action in &plan.actions {

@@ -28,6 +28,8 @@ pub enum Step<'a> {
     DeletePod(Value),
     /// A pool, and its new erasure profile.
     Convert(String, String),
+    /// A pool, and its new algorithm or `none`.
+    Compress(String, String),
 }
 
 impl Step<'_> {
@@ -42,6 +44,7 @@ impl Step<'_> {
             Step::CheckKey(secret, _) => return format!("check the key in {secret}"),
             Step::DeletePod(pod) => return format!("delete the abandoned pod {}", name(pod)),
             Step::Convert(pool, to) => return format!("set the erasure profile of {pool} to {to}"),
+            Step::Compress(pool, to) => return format!("set the compression of {pool} to {to}"),
             Step::ForgetNoout => return "record that noout is not set".into(),
             Step::Planned(action) => action,
         };
@@ -132,7 +135,7 @@ impl Round<'_> {
 
     /// The resource whose status shows a failure of `step`, unless that is the `Cluster`.
     pub fn subject(&self, step: &Step<'_>) -> Option<(Kind, String)> {
-        if let Step::Convert(pool, _) = step {
+        if let Step::Convert(pool, _) | Step::Compress(pool, _) = step {
             return self.pool_owner(pool).map(|(kind, name)| (kind, name.clone()));
         }
         let Step::Planned(action) = step else { return None };
@@ -166,6 +169,7 @@ impl Round<'_> {
             Step::CheckKey(secret, store) => return self.check_key(secret, store).await,
             Step::DeletePod(pod) => return self.objects.kubernetes.delete(Type::Pod, pod).await,
             Step::Convert(pool, profile) => return self.convert(pool, profile).await,
+            Step::Compress(pool, algorithm) => return self.compress(pool, algorithm).await,
             Step::ForgetNoout => return self.record_noout(None).await,
             Step::Planned(action) => action,
         };

@@ -34,6 +34,8 @@ pub struct Report {
     pub pool_names: BTreeMap<String, String>,
     /// The profiles of the coded pools, by the pool's name.
     pub profiles: BTreeMap<String, String>,
+    /// Each pool's algorithm, or `none`. Empty until the cluster's level allows compression.
+    pub compressions: BTreeMap<String, String>,
     /// Empty if the monitors are of an earlier release.
     pub keys: keys::Keys,
     pub tree: Vec<Placed>,
@@ -117,6 +119,7 @@ async fn observe(cluster: Cluster, in_maintenance: bool) -> Result<Report> {
         Some((pool.pool_name.clone(), pool.options.get(nacre_maps::Pool::ERASURE)?.clone()))
     });
     let profiles = profiles.collect();
+    let compressions = compressions(&cluster, &map).await?;
     let keys = match cluster.ask(&keys::Status {}).await {
         Err(error) if error.code == ErrorCode::InvalidArgument => keys::Keys::default(),
         keys => keys?,
@@ -142,8 +145,23 @@ async fn observe(cluster: Cluster, in_maintenance: bool) -> Result<Report> {
         monitors,
         pool_names,
         profiles,
+        compressions,
         has_noout: has_noout(&map),
     })
+}
+
+async fn compressions(cluster: &Cluster, map: &osd::Map) -> Result<BTreeMap<String, String>> {
+    let level = match cluster.ask(&nacre_admin::upgrade::Check {}).await {
+        // The first release has no levels.
+        Err(error) if error.code == ErrorCode::InvalidArgument => 0,
+        readiness => readiness?.level,
+    };
+    let is_possible = nacre_types::Level::new(level.into()).has(nacre_types::Feature::Compression);
+    let pools = map.pools.iter().filter(|_| is_possible).map(|pool| {
+        let algorithm = nacre_maps::Pool::compression_in(&pool.options);
+        (pool.pool_name.clone(), algorithm.unwrap_or("none").into())
+    });
+    Ok(pools.collect())
 }
 
 pub fn has_noout(map: &osd::Map) -> bool {

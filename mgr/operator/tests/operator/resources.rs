@@ -166,6 +166,32 @@ fn a_coded_store_protects_its_metadata_as_the_metadata_pool_asks() {
 }
 
 #[test]
+fn compression_applies_to_a_replicated_data_pool_and_is_named_elsewhere() {
+    let ignored = |kind, spec: &str| check(Api::Rook, kind, &yaml(spec)).unwrap().join("; ");
+    for spec in [
+        "compressionMode: aggressive",
+        "parameters: {compression_mode: force, compression_algorithm: zstd}",
+        "parameters: {compression_mode: none}",
+    ] {
+        assert_eq!(ignored(Kind::BlockPool, spec), "");
+    }
+
+    let coded = "{compressionMode: force, erasureCoded: {dataChunks: 2, codingChunks: 1}}";
+    for spec in [coded, "compressionMode: passive"] {
+        assert!(ignored(Kind::BlockPool, spec).starts_with("spec.compressionMode: only a"));
+    }
+    let store = "{gateway: {port: 80}, metadataPool: {compressionMode: force},
+        dataPool: {compressionMode: force}}";
+    assert!(!ignored(Kind::ObjectStore, store).contains("dataPool"));
+
+    let rook = "parameters: {compression_mode: force, compression_algorithm: zlib} => lz4 or zstd";
+    assert_refused(Api::Rook, Kind::BlockPool, rook);
+    let own = "compression: zlib => none, lz4 or zstd
+        {compression: lz4, erasureCoded: {dataChunks: 2, codingChunks: 1}} => not compressed";
+    assert_refused(Api::Nacre, Kind::BlockPool, own);
+}
+
+#[test]
 fn convert_does_not_hide_that_a_replicated_data_pool_is_unused() {
     let input = "
 apiVersion: ceph.rook.io/v1

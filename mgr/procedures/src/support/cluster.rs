@@ -124,7 +124,7 @@ impl Collector<'_> {
         self.save("osdmap.json", &osd::Dump { epoch: None }).await;
         self.save("fsmap.json", &fs::Status { name: None }).await;
         self.save("osd-tree.txt", &osd::Tree {}).await;
-        self.save("osd-df.txt", &osd::Df {}).await;
+        self.save("osd-df.txt", &nacre_admin::space::FullOsdDf::default()).await;
         self.save("pools.txt", &pool::Ls { detail: true }).await;
         self.save("config.txt", &config::Dump {}).await;
         self.save("entities.txt", &auth::Ls {}).await;

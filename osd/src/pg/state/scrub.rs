@@ -28,6 +28,8 @@ pub struct Scrub {
     /// A repair is to be looked at once more.
     verify: bool,
     pub builder: Option<Builder>,
+    /// The request that this copy has last replied to, and what it said. A second pass builds on that.
+    pub described: Option<(ScrubRequest, Vec<ScrubObject>)>,
     last_id: u64,
     next_try: Instant,
     /// Wall time of the next scheduled run.
@@ -53,12 +55,36 @@ pub struct Run {
     pub errors: u64,
     pub repaired: u64,
     pub objects: u64,
+    /// The time of the PG's last scrub when this one began. Any scrub that ends changes it.
+    pub follows_ms: u64,
+    /// When the mark is next stored.
+    pub store_at: Instant,
+}
+
+/// What a chunk does about writes to its objects.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Pass {
+    /// They go on, and none has come yet.
+    First,
+    /// One has come, so the members' descriptions cannot be compared.
+    Outdated,
+    /// They wait. The members read only what has changed since the request of that number.
+    Second { first: u64 },
+    /// They wait, and the members read everything.
+    Only,
+}
+
+impl Pass {
+    pub fn holds_writes(self) -> bool {
+        matches!(self, Pass::Second { .. } | Pass::Only)
+    }
 }
 
 /// The keys after the run's mark up to `end` (the PG's end if empty).
 #[derive(Debug)]
 pub struct Chunk {
     pub end: Bytes,
+    pub pass: Pass,
     pub began: Instant,
     pub asked: Instant,
     pub at_version: EVersion,
@@ -102,15 +128,14 @@ impl Scrub {
 
     /// A run begins: what was wanted, or is due. A suspended run of that kind goes on instead,
     /// unless there is a copy whose first part it has not seen.
-    pub fn begin(&mut self, deep: bool, repair: bool, members: BTreeSet<OsdId>) {
+    pub fn begin(&mut self, deep: bool, repair: bool, members: BTreeSet<OsdId>, follows_ms: u64) {
         let is_recheck = self.verify && self.wanted.is_none();
         if self.wanted.take().is_none() {
             self.verify = false;
         }
-        self.last_id += 1;
-        let (id, mark, chunk) = (self.last_id, Bytes::new(), None);
+        let (id, mark, chunk) = (self.next_id(), Bytes::new(), None);
         if let Some(run) = self.suspended.take()
-            && (run.deep, run.repair) == (deep, repair)
+            && (run.deep, run.repair, run.follows_ms) == (deep, repair, follows_ms)
             && members.is_subset(&run.members)
         {
             self.run = Some(Run { id, members, ..run });
@@ -127,7 +152,21 @@ impl Scrub {
             errors: 0,
             repaired: 0,
             objects: 0,
+            follows_ms,
+            store_at: Instant::ZERO,
         });
+    }
+
+    /// A number that no earlier request of this process had.
+    pub fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// Takes up the run that was under way when the OSD stopped.
+    pub fn restore(&mut self, run: Run, is_ordered: bool) {
+        (self.wanted, self.is_ordered) = (Some((run.deep, run.repair)), is_ordered);
+        self.suspended = Some(run);
     }
 
     /// The run is at its end: what it found stays known. What it repaired is to be looked at once
@@ -233,7 +272,7 @@ impl Scrub {
             // Errors are looked for again, because a new interval forgets their repairs.
             self.suspended = (run.errors == 0).then_some(Run { chunk: None, ..run });
         }
-        (self.builder, self.due_ms) = (None, None);
+        (self.builder, self.described, self.due_ms) = (None, None, None);
     }
 
     /// Takes a waiting scrub, and returns whether it is deep. A repair stays: its result can depend
@@ -249,7 +288,8 @@ impl Scrub {
     /// What a child inherits: a scrub that was requested covers its objects too.
     pub fn for_child(&self) -> Scrub {
         let inconsistent = self.inconsistent.clone();
-        Scrub { run: None, suspended: None, deferral: None, builder: None, inconsistent, ..*self }
+        let (run, suspended, deferral, builder, described) = Default::default();
+        Scrub { run, suspended, deferral, builder, described, inconsistent, ..*self }
     }
 
     /// After a split. Error counts name no objects, so a deep scrub finds out whose they are.
@@ -307,6 +347,8 @@ pub struct Builder {
     /// The object that was read before it, with which it may share blocks.
     pub previous: Option<Current>,
     pub done: Vec<ScrubObject>,
+    /// In a second pass, what the first has found.
+    pub earlier: Vec<ScrubObject>,
     pub fetching: crate::pg::fetching::Fetching,
     /// The digest of the next object's omap so far, and the last key in it.
     pub omap: (u64, Option<bytes::Bytes>),

@@ -4,7 +4,7 @@ use super::SimKv;
 use crate::index::keys::{self, ShardKey};
 use crate::{Fetch, Missing};
 use bytes::Bytes;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// The model forgets all when it has more ranges, so rows also vanish between a fetch and their use.
 const RANGES_MAX: usize = 600;
@@ -36,6 +36,9 @@ impl Cache {
     }
 
     fn add(&mut self, first: Vec<u8>, last: Vec<u8>) {
+        if self.has(&first, &last) {
+            return;
+        }
         if self.ranges.len() >= RANGES_MAX {
             self.ranges.clear();
         }
@@ -58,6 +61,21 @@ impl SimKv {
 
     pub fn is_fetching(&self) -> bool {
         !self.cache().fetches.is_empty()
+    }
+
+    /// The seeks that the oldest fetch takes. Rows of one kind and number lie together.
+    pub fn fetch_seeks(&self) -> usize {
+        let cache = self.cache();
+        let places = cache.fetches.iter().take(1).flat_map(|(_, rows)| rows).map(|missing| {
+            let (Missing::Key(key) | Missing::Range { first: key, .. }) = missing;
+            &key[..key.len().min(keys::HEAD_BYTES)]
+        });
+        places.collect::<BTreeSet<_>>().len()
+    }
+
+    /// Has everything in memory again. Fetches that are under way end as usual.
+    pub fn make_warm(&self) {
+        self.cache().ranges = vec![(Vec::new(), vec![0xff; 2])];
     }
 
     /// Ends the oldest fetch. The store learns of that at its next step.

@@ -7,9 +7,9 @@ use nacre_erasure::messages::{
 use nacre_history::{Anchor, EntryDigest, Heads, Mark, Notice, Offer, Rejoin, Report, Standing};
 use nacre_index::{Call, LogAsk, Put, ReadLog, Stamp, SwitchLog};
 use nacre_types::EntityKind::{self, Client, Mds, Mon, Osd};
-use nacre_types::Epoch;
+use nacre_types::{Epoch, Level};
 use nacre_wire::messages::{
-    HostState, Lease, LeaseAck, Maps, MonHello, MonRaft, OsdStats, Subscribe,
+    HostState, Lease, LeaseAck, Maps, MonHello, MonRaft, OsdStats, ScrubRequest, Subscribe,
 };
 use nacre_wire::op::{ObjectOpKind, OsdOp, Version};
 use nacre_wire::{Message, Packet};
@@ -123,6 +123,11 @@ pub fn samples() -> Vec<Sample> {
     let shards = ShardReport { pgs: [(1, Layouts { layouts })].into() };
     let stats = attach(attach(attach(plain(OsdStats::default()), &small), &reach), &shards);
 
+    let store = StoreReport { saved_bytes: [(1, 2)].into(), fragmented_permille: 3 };
+    let with_store = carrier::attach(plain(OsdStats::default()), store.clone(), Level::new(4));
+    let pass = SecondPass { first: 1 };
+    let with_pass = carrier::attach(plain(ScrubRequest::default()), pass, Level::new(4));
+
     let read_log = ReadLog::new("k".into(), 1);
     let switch_log = SwitchLog::new("k".into(), "z".into(), true);
     let mut stamp = Stamp::default();
@@ -144,6 +149,8 @@ pub fn samples() -> Vec<Sample> {
         field(Lease::default(), served, &[(Osd, Osd)]),
         Sample { value: reach.into(), packet: stats.clone(), permitted: &[(Osd, Mon)] },
         Sample { value: shards.into(), packet: stats, permitted: &[(Osd, Mon)] },
+        Sample { value: store.into(), packet: with_store.unwrap(), permitted: &[(Osd, Mon)] },
+        Sample { value: pass.into(), packet: with_pass.unwrap(), permitted: &[(Osd, Osd)] },
         embedded(BadLinks(links.into()), &[(Osd, Mon)]),
         of_host(TcpOnly([("osd.1".into(), "h:1".into())].into())),
         of_host(Seal { failure: "403".into() }),

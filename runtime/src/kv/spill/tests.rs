@@ -263,7 +263,7 @@ fn committed_objects_survive_kills_and_no_block_leaks() {
 #[ignore = "the child of `a_full_index_goes_on_until_the_disk_is_full`"]
 fn fill_the_disk() {
     let Some(dir) = std::env::var_os(CHILD_DIR).map(PathBuf::from) else { return };
-    Rig::format(&dir, std::env::var("MB").map_or(512, |s| s.parse().unwrap()) << 20);
+    Rig::format(&dir, 512 << 20);
 
     // Before its upgrade, the index fills as far as an OSD lets it.
     let (mut rig, mut count) = (Rig::mount(&dir), 0);
@@ -278,7 +278,6 @@ fn fill_the_disk() {
     while rig.used_permille() < 950 {
         rig.put(count..count + 32);
         count += 32;
-        if count % 1024 == 0 { eprintln!("DBG stored {} used {} fsfree {} stubs {}", count * VALUE_BYTES as u64 * 9 / 8 >> 20, rig.store.usage().used_bytes >> 20, reserve::space(&rig.kv_dir).unwrap().1 >> 20, rig.stubs().len()); }
         let (needed, free) = needed_space().unwrap();
         assert!(free > needed / 2, "the index counts as full at {} permille", rig.used_permille());
     }
@@ -313,6 +312,5 @@ fn a_full_index_goes_on_until_the_disk_is_full() {
     let output = with_child(&mut command, "fill_the_disk", dir.path()).output().unwrap();
 
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    println!("{said}");
     assert!(said.contains("1 passed"), "{said}");
 }

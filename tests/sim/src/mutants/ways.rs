@@ -4,6 +4,7 @@ use super::{
     buckets, files, full_cluster, last_copy, last_write, moved_clones, open_image, probes, qos,
     returning_pg,
 };
+use crate::ageing;
 use crate::slow_disks::{self, Case};
 use nacre_types::mutant::Mutant;
 
@@ -63,6 +64,11 @@ pub fn way(bug: Mutant) -> Way {
         Mutant::ScrubErrorsUnstored => {
             Way::Scenario(include_str!("../../../scenarios/scrub-errors-outlast-restarts.txt"))
         }
+        Mutant::IndexReadsBlock => {
+            Way::Probe(|print| ageing::run(ageing::Shape::SHORT, 1, print).map(drop))
+        }
+        Mutant::ScrubResumesPastError => Way::Probe(ageing::scrubs::resume_after_power_cut),
+        Mutant::ScrubPassUnrepeated => Way::Probe(ageing::scrubs::beside_writes),
         Mutant::SiblingsActing => Way::Scenario(include_str!("siblings.txt")),
         Mutant::SiblingsUnchecked => Way::Scenario(include_str!("siblings-pinned.txt")),
         Mutant::OneReporter => Way::Scenario(include_str!("one-reporter.txt")),

@@ -1,15 +1,18 @@
 //! A simulated OSD: the real store engine over a simulated disk and index.
 
+mod head;
+
 use crate::options::Plant;
 use crate::world::{Input, Node, Output};
 use bytes::Bytes;
+use head::{Head, SEEK};
 use nacre_osd::{Osd, OsdConfig, OsdEffect, OsdEvent};
 use nacre_store::testing::{Loss, SimDisk, SimKv};
 use nacre_store::{
     DiskDone, DiskRequest, FormatOptions, FsckReport, ObjectStore as _, OpenError, Store,
     StoreConfig,
 };
-use nacre_types::{Epoch, Instant, Machine, OsdId, Outbox, PgId, RequestId, Rng};
+use nacre_types::{Epoch, Instant, Machine, OsdId, Outbox, PgId, RequestId, Rng, buggify};
 use nacre_wire::{Data, Message, Packet};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,6 +33,9 @@ impl OsdDisk {
     pub fn format(fsid: &str, osd: OsdId, uuid: &str, seed: u64, bytes: u64) -> OsdDisk {
         let mut disk = SimDisk::new(bytes, seed);
         let mut kv = SimKv::new(seed ^ 1);
+        if buggify("osd: spilled index") {
+            kv.enable_spilling(seed ^ 2);
+        }
         let options = FormatOptions {
             fsid: fsid.into(),
             osd_uuid: uuid.into(),
@@ -94,6 +100,21 @@ pub struct OsdNode {
     stale: BTreeMap<String, Data>,
     /// How much longer than usual the disk takes.
     slowness: u32,
+    /// While the disk is a hard disk.
+    head: Option<Head>,
+    /// What the index had written when its last flush began.
+    flushed_bytes: u64,
+    pub counts: DiskCounts,
+}
+
+/// What an OSD has asked of its disk since it started.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DiskCounts {
+    pub reads: u64,
+    pub read_bytes: u64,
+    /// These two count only on a hard disk.
+    pub index_seeks: u64,
+    pub longest_turn: Duration,
 }
 
 impl OsdNode {
@@ -143,6 +164,9 @@ impl OsdNode {
             reading: BTreeMap::new(),
             stale: BTreeMap::new(),
             slowness: 1,
+            head: None,
+            flushed_bytes: 0,
+            counts: DiskCounts::default(),
         })
     }
 
@@ -177,6 +201,11 @@ impl OsdNode {
     /// The machine itself, for checkers and faults to look at.
     pub fn osd(&self) -> &Osd<Store<SimKv>> {
         &self.osd
+    }
+
+    /// Its index, to look at.
+    pub fn index(&self) -> &SimKv {
+        &self.kv
     }
 
     /// How often what the disk spoilt was noticed.
@@ -266,6 +295,47 @@ impl OsdNode {
         self.kv.take_waits()
     }
 
+    /// Makes the disk a hard disk with a cold index, or a fast disk with a cached one. Returns false if
+    /// requests are under way, which must end first.
+    pub fn set_hard_disk(&mut self, is_hard: bool) -> bool {
+        if self.disk.is_idle() && is_hard != self.head.is_some() {
+            (self.head, self.disk_at) = (is_hard.then(Head::default), None);
+            self.flushed_bytes = self.kv.bytes_written();
+            self.kv.take_waits();
+            if is_hard { self.kv.make_cold() } else { self.kv.make_warm() }
+        }
+        is_hard == self.head.is_some()
+    }
+
+    /// Gives the index's work of one step to the head. The process stands still while it waits for rows.
+    fn charge_index(&mut self, now: Instant, out: &mut Vec<Output>) {
+        let Some(head) = &mut self.head else { return };
+        if let waits @ 1.. = self.kv.take_waits().len() {
+            let turn = head.serve_index(now, waits, 0).since(now);
+            self.counts.longest_turn = self.counts.longest_turn.max(SEEK * waits as u32);
+            self.counts.index_seeks += waits as u64;
+            out.push(Output::Stall(turn));
+        }
+        if self.fetch_at.is_none() && self.kv.is_fetching() {
+            self.counts.index_seeks += self.kv.fetch_seeks() as u64;
+            self.fetch_at = Some(head.serve_index(now, self.kv.fetch_seeks(), 0));
+        }
+        if self.flush_at.is_none() && self.kv.is_flushing() {
+            let before = std::mem::replace(&mut self.flushed_bytes, self.kv.bytes_written());
+            // A table, its directory and the manifest.
+            self.flush_at = Some(head.serve_index(now, 3, self.flushed_bytes - before));
+        }
+    }
+
+    fn request(&mut self, now: Instant, request: DiskRequest) {
+        if let DiskRequest::Read { length, .. } = request {
+            self.counts.reads += 1;
+            self.counts.read_bytes += length as u64;
+        }
+        self.head.iter_mut().for_each(|head| head.request(now, &request));
+        self.disk.request(request);
+    }
+
     /// The disk takes so many times as long as usual.
     pub fn slow(&mut self, slowness: u32) {
         self.twin.iter_mut().for_each(|twin| twin.slow(slowness));
@@ -320,7 +390,7 @@ impl OsdNode {
                 {
                     self.lied.push(token);
                 }
-                OsdEffect::Disk(request) => self.disk.request(request),
+                OsdEffect::Disk(request) => self.request(now, request),
                 OsdEffect::Gather if self.gathered_at.is_none() => {
                     // Mostly it has caught up at once; now and then it is busy, and more comes
                     // together.
@@ -337,7 +407,9 @@ impl OsdNode {
             }
         }
         self.outbox = outbox;
-        if self.disk_at.is_none() && (!self.disk.is_idle() || !self.lied.is_empty()) {
+        self.charge_index(now, out);
+        let is_busy = !self.disk.is_idle() || !self.lied.is_empty();
+        if self.disk_at.is_none() && is_busy && self.head.is_none() {
             self.disk_at = Some(now + self.delay());
         }
         if self.flush_at.is_none() && self.kv.is_flushing() {
@@ -373,6 +445,11 @@ impl Node for OsdNode {
     fn wake(&mut self, now: Instant, wall_ms: u64, out: &mut Vec<Output>) {
         if let Some(twin) = &mut self.twin {
             twin.wake(now, wall_ms, &mut Vec::new());
+        }
+        while let Some(token) = self.head.as_mut().and_then(|head| head.take_ended(now)) {
+            let done =
+                self.disk.complete(token).expect("the head and the disk have the same queue");
+            self.step(now, OsdEvent::Disk(done), out);
         }
         if self.disk_at.is_some_and(|at| at <= now) {
             self.disk_at = None;
@@ -417,7 +494,8 @@ impl Node for OsdNode {
     fn wake_at(&self) -> Option<Instant> {
         let tick = if self.ended { None } else { self.osd.next_deadline() };
         let gathered = self.gathered_at.filter(|_| !self.ended);
-        [self.disk_at, self.flush_at, self.fetch_at, tick, gathered].into_iter().flatten().min()
+        let disk = self.disk_at.or(self.head.as_ref().and_then(Head::next_end));
+        [disk, self.flush_at, self.fetch_at, tick, gathered].into_iter().flatten().min()
     }
 
     fn map(&self) -> Option<(Epoch, u64)> {

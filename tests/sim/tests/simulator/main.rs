@@ -1,5 +1,6 @@
 //! The simulator's tests. They are one program, so that the simulator is linked once.
 
+mod ageing;
 mod combined;
 mod determinism;
 mod disks;

@@ -181,7 +181,10 @@ const POOL: Table = &[
     (BY_HOST, "replicated.subFailureDomain"),
     (Ignored("a pool's application follows from its resource"), "application"),
     (Refused("set a pool's quota with `nacre pool set`"), "quotas"),
-    (Ignored("Nacre does not compress data"), "compressionMode parameters.compression_mode"),
+    (
+        Ignored("only a replicated data pool is compressed, with the mode aggressive or force"),
+        "compressionMode parameters.compression_mode parameters.compression_algorithm",
+    ),
     (
         Ignored("the number of PGs follows the OSDs, the data and the load"),
         "replicated.targetSizeRatio parameters.target_size_ratio parameters.bulk

@@ -25,6 +25,8 @@ pub(crate) const DOMAINS: [(&str, &str); 9] = [
     ("region", "topology.kubernetes.io/region"),
 ];
 
+const COMPRESSIONS: [&str; 3] = ["none", "lz4", "zstd"];
+
 fn failure_domains() -> impl Iterator<Item = &'static str> {
     ["host", "osd"].into_iter().chain(DOMAINS.map(|(name, _)| name))
 }
@@ -46,6 +48,10 @@ pub(crate) struct Pool {
     #[serde(deserialize_with = "erasure_profile")]
     #[schemars(with = "ErasureCoded")]
     pub erasure_coded: Option<ErasureProfile>,
+    /// Compress the pool's data in the background with `lz4` or `zstd`, or stop that with `none`.
+    /// It excludes `erasureCoded`. Default: the pool keeps its setting.
+    #[schemars(extend("enum" = COMPRESSIONS))]
+    pub compression: Option<String>,
     pub mirroring: Option<MirroringSpec>,
     /// The pool's name is that of the file system, a hyphen, and this. It cannot be changed.
     /// Default: `data0`.
@@ -60,6 +66,7 @@ impl Default for Pool {
             crush_root: None,
             device_class: None,
             erasure_coded: None,
+            compression: None,
             mirroring: None,
             name: None,
         }
@@ -117,7 +124,7 @@ impl Role {
     fn lacks(self) -> &'static [&'static str] {
         match self {
             Self::Block => &["name"],
-            Self::FileMetadata => &["name", "mirroring", "erasureCoded"],
+            Self::FileMetadata => &["name", "mirroring", "erasureCoded", "compression"],
             Self::FileData => &["mirroring"],
             Self::Objects => &["name", "mirroring"],
         }
@@ -176,6 +183,7 @@ impl Pool {
                 self.erasure_coded.is_some(),
                 "metadata is always replicated; remove the field",
             ),
+            ("compression", self.compression.is_some(), "only data pools have this; remove it"),
         ] {
             require(!(is_given && role.lacks().contains(&field)), &at(field), reason)?;
         }
@@ -199,6 +207,13 @@ impl Pool {
         if let Some(profile) = self.erasure_coded {
             let rule = format!("{profile} needs a replicated.size of {} or more", profile.m + 1);
             require(size > profile.m, &at("erasureCoded"), &rule)?;
+        }
+
+        if let Some(compression) = self.compression.as_deref() {
+            let is_known = COMPRESSIONS.contains(&compression);
+            require(is_known, &at("compression"), "use none, lz4 or zstd")?;
+            let is_possible = compression == "none" || self.erasure_coded.is_none();
+            require(is_possible, &at("compression"), "a coded pool is not compressed; remove it")?;
         }
 
         self.mirroring().map(drop)

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, anyhow, bail};
 use nacre_sim::combined::Meetings;
 use nacre_sim::shrink::{self, attempt};
-use nacre_sim::{Options, Outcome, run};
+use nacre_sim::{Options, Outcome, ageing, run};
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
@@ -94,12 +94,33 @@ pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
     if words.iter().any(|word| word.starts_with("--mutant")) {
         return crate::mutants::main(words);
     }
+    if let ["--ageing", rest @ ..] = words {
+        return age(&parse(rest)?);
+    }
     let args = parse(words)?;
     match args.seed {
         Some(seed) if args.shrink => shrink(seed, &args),
         Some(seed) => one(seed, &args),
         None => sweep(&args),
     }
+}
+
+fn age(args: &Args) -> anyhow::Result<ExitCode> {
+    let mut shape = ageing::Shape::FIVE_YEARS;
+    for setting in &args.settings {
+        let number = |text: &str| text.parse().ok().filter(|number| *number > 0);
+        match setting.split_once('=').and_then(|(key, value)| Some((key, number(value)?))) {
+            Some(("short", 1)) => shape = ageing::Shape::SHORT,
+            Some(("years", years)) => shape.years = years,
+            Some(("months", months)) => shape.months = months,
+            _ => {
+                bail!("'{setting}' is not an option of --ageing: give short=1, years=N or months=N")
+            }
+        }
+    }
+    let figures = ageing::run(shape, args.seed.unwrap_or(1), args.trace);
+    println!("{}", figures.map_err(|why| anyhow!(why))?);
+    Ok(ExitCode::SUCCESS)
 }
 
 fn one(seed: u64, args: &Args) -> anyhow::Result<ExitCode> {
