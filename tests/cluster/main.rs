@@ -1,5 +1,6 @@
 //! Clusters of real processes: install, faults, maintenance, growth and the command line.
 
+mod ageing;
 mod bad_input;
 mod daemons;
 mod dashboard;

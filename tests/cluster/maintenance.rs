@@ -2,6 +2,7 @@
 
 mod background;
 mod certificates;
+mod compression;
 mod credentials;
 mod disks;
 mod health;

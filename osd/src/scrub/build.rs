@@ -223,7 +223,8 @@ impl Pg {
         };
         let (offset, length) = (piece.start, piece.end - piece.start);
         (current.token, current.reading) = (token, piece);
-        ctx.read(self.id, interval, PgPurpose::Scrub(token), &current.object, offset, length);
+        let purpose = Purpose::Pg { pg: self.id, interval, what: PgPurpose::Scrub(token) };
+        ctx.store.read_in_background(ctx.tokens.issue(purpose), &current.object, offset, length);
     }
 
     pub(crate) fn scrub_on_committed(&mut self, _ctx: &mut PgContext<'_>, _token: u64) {}

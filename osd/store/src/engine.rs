@@ -57,10 +57,11 @@ impl<K: Kv> ObjectStore for Store<K> {
     }
 
     fn read(&mut self, token: u64, object: &ObjectId, offset: u64, length: u64) {
-        if !self.failed {
-            self.start_read(token, object, offset, length);
-            self.cache.evict();
-        }
+        self.start_read(token, object, (offset, length), false);
+    }
+
+    fn read_in_background(&mut self, token: u64, object: &ObjectId, offset: u64, length: u64) {
+        self.start_read(token, object, (offset, length), true);
     }
 
     fn stat(&self, object: &ObjectId) -> Result<Option<ObjectStat>, StoreError> {

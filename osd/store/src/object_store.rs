@@ -98,6 +98,11 @@ pub trait ObjectStore {
     /// Reads `length` bytes at `offset`. What lies beyond the object's end must not be asked for.
     /// Holes read as zeroes.
     fn read(&mut self, token: u64, object: &ObjectId, offset: u64, length: u64);
+    /// The same with few disk requests at a time, so that others need not wait behind it.
+    #[doc(hidden)]
+    fn read_in_background(&mut self, token: u64, object: &ObjectId, offset: u64, length: u64) {
+        self.read(token, object, offset, length);
+    }
 
     fn stat(&self, object: &ObjectId) -> Result<Option<ObjectStat>, StoreError>;
     fn attr(&self, object: &ObjectId, name: &[u8]) -> Result<Option<Bytes>, StoreError>;

@@ -5,7 +5,7 @@
 //! it ends: they are neither written back to nor given to somebody else.
 
 use crate::index::shard::Patch;
-use crate::io::Purpose;
+use crate::io::{Io, Purpose};
 use crate::packed::{UNIT_BLOCKS_MAX, Unit};
 use crate::store::Store;
 use crate::write::locate;
@@ -14,6 +14,11 @@ use bytes::{Bytes, BytesMut};
 use nacre_types::checksum::{BLOCK, BLOCK_U64, CRC_ZERO_BLOCK, crc32};
 use nacre_types::{ObjectId, RangeSet, SequenceMap, mutant};
 use nacre_wire::Data;
+use std::cmp::Reverse;
+
+/// A background read has so many requests under way. If it sent all runs of a scattered range at once,
+/// a hard disk would keep clients waiting for seconds, and could be isolated as slow.
+const BACKGROUND_REQUESTS: usize = 2;
 
 static ZEROES: [u8; BLOCK] = [0; BLOCK];
 
@@ -55,11 +60,24 @@ struct Read {
     length: usize,
     pieces: Vec<Piece>,
     runs: Vec<Run>,
+    /// The runs that have not been requested yet, the next one last.
+    queued: Vec<usize>,
     outstanding: usize,
     error: Option<DiskError>,
 }
 
 impl Read {
+    fn request(&self, number: u64, run: usize, io: &mut Io) {
+        let Run { first, count, .. } = self.runs[run];
+        io.read(Purpose::Read { read: number, run }, first * BLOCK_U64, count as usize * BLOCK);
+    }
+
+    fn request_next(&mut self, number: u64, io: &mut Io) {
+        if let Some(run) = self.queued.pop() {
+            self.request(number, run, io);
+        }
+    }
+
     /// Has a unit read, unless it already is. Returns its run, and its offset there.
     fn cover(&mut self, unit: Unit) -> (usize, usize) {
         let end = unit.first + unit.stored;
@@ -109,22 +127,37 @@ impl<K: Kv> Store<K> {
         busy
     }
 
-    pub(crate) fn start_read(&mut self, token: u64, id: &ObjectId, offset: u64, length: u64) {
+    pub(crate) fn start_read(
+        &mut self,
+        token: u64,
+        id: &ObjectId,
+        (offset, length): (u64, u64),
+        is_background: bool,
+    ) {
+        if self.failed {
+            return;
+        }
         self.stats.reads += 1;
         match self.plan(token, id, offset, length) {
             Err(error) => self.events.push_back(StoreEvent::ReadDone { token, result: Err(error) }),
             Ok(read) if read.runs.is_empty() => self.finish_read(read),
-            Ok(read) => {
+            Ok(mut read) => {
                 self.reads.next += 1;
                 let number = self.reads.next;
-                for (at, run) in read.runs.iter().enumerate() {
-                    let purpose = Purpose::Read { read: number, run: at };
-                    self.io.read(purpose, run.first * BLOCK_U64, run.count as usize * BLOCK);
-                    self.stats.read_bytes += run.count * BLOCK_U64;
+                self.stats.read_bytes +=
+                    read.runs.iter().map(|run| run.count * BLOCK_U64).sum::<u64>();
+                if is_background {
+                    // In the order of the disk, so that its head passes once.
+                    read.queued = Vec::from_iter(0..read.runs.len());
+                    read.queued.sort_by_key(|&at| Reverse(read.runs[at].first));
+                    (0..BACKGROUND_REQUESTS).for_each(|_| read.request_next(number, &mut self.io));
+                } else {
+                    (0..read.runs.len()).for_each(|at| read.request(number, at, &mut self.io));
                 }
                 self.reads.reads.insert(number, read);
             }
         }
+        self.cache.evict();
     }
 
     fn plan(
@@ -146,6 +179,7 @@ impl<K: Kv> Store<K> {
             length: length as usize,
             pieces: Vec::new(),
             runs: Vec::new(),
+            queued: Vec::new(),
             outstanding: 0,
             error: None,
         };
@@ -205,6 +239,7 @@ impl<K: Kv> Store<K> {
     pub(crate) fn read_done(&mut self, number: u64, run: usize, result: Result<Bytes, DiskError>) {
         let Some(read) = self.reads.reads.get_mut(&number) else { return };
         read.outstanding -= 1;
+        read.request_next(number, &mut self.io);
         match result {
             Ok(bytes) if bytes.len() as u64 == read.runs[run].count * BLOCK_U64 => {
                 read.runs[run].bytes = Some(bytes);

@@ -32,8 +32,8 @@ const WINDOW_SHARDS: u32 = 4;
 const WINDOW_BLOCKS: u64 = WINDOW_SHARDS as u64 * SHARD_BLOCKS as u64;
 /// A window in more runs than this is scattered.
 const RUNS_MAX: usize = 4;
-/// With more clones, the blocks that they share stay: each clone costs a seek in the index.
-const CLONES_MAX: usize = 32;
+/// With more clones, the blocks that they share stay. One step and one record switch all of them.
+const CLONES_MAX: usize = 256;
 
 /// The simulator's objects are small and young, so it also has them rewritten without a gain.
 const NEEDLESS: &str = "store: needless rewrites";
@@ -133,7 +133,8 @@ impl<K: Kv> Store<K> {
             return Ok(false);
         }
         self.rewrite = Some(rewrite);
-        self.read(token, head, blocks.start * BLOCK_U64, (blocks.end - blocks.start) * BLOCK_U64);
+        let length = (blocks.end - blocks.start) * BLOCK_U64;
+        self.read_in_background(token, head, blocks.start * BLOCK_U64, length);
         Ok(true)
     }
 

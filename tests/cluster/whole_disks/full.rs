@@ -98,10 +98,9 @@ fn compaction_does_not_make_a_small_index_report_full() -> Result<()> {
 }
 
 #[test]
-fn an_index_that_omap_has_filled_takes_writes_again_after_deletions() -> Result<()> {
+fn a_disk_that_omap_has_filled_takes_writes_again_after_deletions() -> Result<()> {
     let _alone = alone();
     let Some(site) = one_osd("127.0.52")? else { return Ok(()) };
-    let pid = site.run("1", "cat h1/pids/osd.0")?;
     let set = |number: u32| {
         std::fs::write(site.path("value"), noise(number.into(), 1 << 20))?;
         Ok::<_, anyhow::Error>(format!("nacre object omap set p/{number} key --file value"))
@@ -112,9 +111,16 @@ fn an_index_that_omap_has_filled_takes_writes_again_after_deletions() -> Result<
             Ok(_) => count += 1,
             Err(refusal) => break refusal,
         }
-        ensure!(count < 256, "an index of 256 MiB has taken as much");
+        ensure!(count < 1024, "a disk of 1 GiB has taken as much");
     };
     says(&refusal.to_string(), &["is full"])?;
+    // The data area has 700 MiB, and the index's own file system takes only a tenth of that.
+    ensure!(count >= 630, "writes were refused after {count} MiB");
+    site.cut_power("1")?;
+    site.run("1", "nacre host start --dir h1")?;
+    site.run("1", "nacre --timeout 180 object omap get p/0 key >/dev/null")?;
+
+    let pid = site.run("1", "cat h1/pids/osd.0")?;
     site.run("1", &format!("for n in $(seq 0 {}); do nacre object rm p/$n; done", count - 1))?;
     wait_for("space", TIMEOUT, || site.run("1", &set(0)?).map(|_| true))?;
     wait_for("compaction", TIMEOUT, || {

@@ -24,7 +24,7 @@ use crate::trace::Trace;
 use figures::Year;
 use guest::Guest;
 use nacre_admin::osd_daemon::background::{Background, Defragment, FullStatus};
-use nacre_admin::{osd, pg, upgrade};
+use nacre_admin::{config, crush, osd, pg, upgrade};
 use nacre_store::ObjectStore as _;
 use nacre_types::{Epoch, Feature, Level, OsdId};
 use std::rc::Rc;
@@ -108,7 +108,12 @@ impl Drill {
         let mut cluster = SimCluster::new(options, Trace::new(print));
         start(&mut cluster)?;
 
-        // The drill orders its deep scrubs, so that it can measure them.
+        let ids = (0..OSDS as u32).map(|osd| OsdId(osd).into()).collect();
+        ask(&mut cluster, crush::SetDeviceClass { class: "hdd".into(), ids })?;
+
+        // The drill orders its deep scrubs and rewrites, so that it can measure them apart.
+        let (who, name) = ("osd".into(), "osd_auto_defragment".into());
+        ask(&mut cluster, config::Set { who, name, value: "false".to_owned().into() })?;
         ask(&mut cluster, osd::Set { key: "nodeep-scrub".into() })?;
         let tenants = Tenants::open(&mut cluster, shape)?;
         let guest = Guest::start(&mut cluster);

@@ -10,7 +10,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Its image has many small objects, so that most of their rows are cold.
+/// Its objects are small, so that a scrub or a rewrite soon meets one that is being written.
 const OPTIONS: CreateOptions = CreateOptions { size: 4 << 20, order: 16 };
 /// With requests of about 30 ms, this keeps a hard disk busy for about a fifth of the time.
 const PAUSE_MS_MAX: u64 = 240;

@@ -1,0 +1,130 @@
+//! An image with many snapshots on real processes, under a verifying load, kills and rewrites.
+
+use anyhow::{Result, ensure};
+use nacre_tests::cluster::{Cluster, alone, wait_for};
+use nacre_tests::nbd::NbdClient;
+use nacre_tests::sample::noise;
+use nacre_tests::tool::run;
+use nacre_tests::writer::{Known, Writer, verify};
+use nacre_types::Rng;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(600);
+const BLOCK: usize = 4096;
+/// The blocks of one request that fills or reads the image.
+const RUN: usize = 256;
+const WRITES_PER_DAY: usize = 100;
+const DAYS_BETWEEN_KILLS: u16 = 20;
+
+/// Every second run of 64 KiB compresses.
+fn block(number: usize, day: u16) -> Vec<u8> {
+    let seed = (number as u64) << 16 | u64::from(day);
+    let length = if number & 16 == 0 { BLOCK } else { 64 };
+    noise(seed + 1, length).repeat(BLOCK / length)
+}
+
+/// `days` has the day of each block's last write. Every `step`th run of blocks is read.
+fn check(socket: &Path, export: &str, days: &[u16], step: usize) -> Result<()> {
+    let mut disk = NbdClient::connect(socket, export, TIMEOUT)?;
+    for first in (0..days.len()).step_by(RUN * step) {
+        let found = disk.read((first * BLOCK) as u64, (RUN * BLOCK) as u32)?;
+        for (number, found) in (first..).zip(found.chunks(BLOCK)) {
+            ensure!(found == block(number, days[number]), "block {number} of {export} differs");
+        }
+    }
+    Ok(())
+}
+
+fn index_bytes(cluster: &Cluster) -> Result<u64> {
+    let files = std::fs::read_dir(cluster.dir().join("osd.0/kv"))?.flatten();
+    Ok(files.filter_map(|file| Some(file.metadata().ok()?.len())).sum())
+}
+
+fn age(image_mib: usize, snapshots: u16) -> Result<()> {
+    let _alone = alone();
+    let mut cluster = Cluster::up(&["--size", &format!("{}M", image_mib * 5 / 4 + 1024)])?;
+    cluster.line("pool create rbd --pg-num 8")?;
+    cluster.line("pool set rbd compression_mode aggressive")?;
+    cluster.line(&format!("image create rbd/vm --size {image_mib}M"))?;
+    cluster.line("image create rbd/load --size 8M")?;
+
+    let (mut days, mut rng) = (vec![0_u16; image_mib * RUN], Rng::new(1));
+    let mut socket = cluster.serve_nbd()?;
+    let mut disk = NbdClient::connect(&socket, "rbd/vm", TIMEOUT)?;
+    for first in (0..days.len()).step_by(RUN) {
+        let blocks = Vec::from_iter((first..first + RUN).map(|number| block(number, 0)));
+        disk.write((first * BLOCK) as u64, &blocks.concat())?;
+    }
+
+    let (mut taken, mut known) = (BTreeMap::new(), None::<Known>);
+    for first_day in (1..=snapshots).step_by(DAYS_BETWEEN_KILLS.into()) {
+        let load = Writer::start(socket.clone(), "rbd/load", 2048, 2, known.as_ref());
+        for day in first_day..first_day + DAYS_BETWEEN_KILLS {
+            cluster.line(&format!("image snap create rbd/vm@{day}"))?;
+            taken.insert(day, days.clone());
+            for _ in 0..WRITES_PER_DAY {
+                let number = rng.below(days.len() as u64) as usize;
+                disk.write((number * BLOCK) as u64, &block(number, day))?;
+                days[number] = day;
+            }
+        }
+
+        // The kill meets trimming, a rewrite, a scrub and the load.
+        taken.remove(&(first_day + 3));
+        cluster.line(&format!("image snap rm rbd/vm@{}", first_day + 3))?;
+        cluster.line(&format!("osd defragment {}", first_day % 3))?;
+        cluster.line(&format!("pg deep-scrub 1.{}", rng.below(8)))?;
+        load.wait_writes(200, TIMEOUT)?;
+        cluster.kill_everything()?;
+        let written = known.insert(load.stop());
+
+        cluster.dev_up(&[])?;
+        socket = cluster.serve_nbd()?;
+        verify(&socket, "rbd/load", written)?;
+        disk = NbdClient::connect(&socket, "rbd/vm", TIMEOUT)?;
+    }
+    drop(disk);
+
+    cluster.line("osd defragment 0 --wait")?;
+    check(&socket, "rbd/vm", &days, 1)?;
+    for (day, days) in &taken {
+        let step = if day % 100 == 1 { 1 } else { 47 + usize::from(*day) % 7 };
+        check(&socket, &format!("rbd/vm@{day}"), days, step)?;
+    }
+
+    // A clone that copied its object's extent map would take over 5,000 bytes.
+    let (index, writes) = (index_bytes(&cluster)?, u64::from(snapshots) * WRITES_PER_DAY as u64);
+    ensure!(
+        index < (16 << 20) + image_mib as u64 * 4096 + writes * 3000,
+        "the index has {index} bytes"
+    );
+
+    cluster.wait_clean(TIMEOUT)?;
+    let before = cluster.pgs()?;
+    (0..8).try_for_each(|seed| cluster.line(&format!("pg deep-scrub 1.{seed}")).map(drop))?;
+    wait_for("the deep scrubs", TIMEOUT, || {
+        let pgs = cluster.pgs()?;
+        Ok(pgs
+            .iter()
+            .zip(&before)
+            .all(|(now, old)| now.last_deep_scrub_ms > old.last_deep_scrub_ms))
+    })?;
+    ensure!(cluster.pgs()?.iter().all(|pg| pg.stat_sum.num_scrub_errors == 0));
+
+    cluster.assert_alive()?;
+    run(cluster.command(&["dev", "down", "--dir"]).arg(cluster.dir()))?;
+    (0..3).try_for_each(|osd| cluster.line(&format!("osd fsck --deep cluster/osd.{osd}")).map(drop))
+}
+
+#[test]
+fn forty_snapshots_outlast_kills_and_rewrites() -> Result<()> {
+    age(128, 40)
+}
+
+#[test]
+#[ignore = "takes minutes, and 22 GB of disk"]
+fn five_gigabytes_with_two_hundred_snapshots_do_too() -> Result<()> {
+    age(5120, 200)
+}
