@@ -56,18 +56,31 @@ pub(crate) struct Rewriter {
 
 type Walk = (PgId, Option<(ObjectId, u64)>);
 
-/// Reads the rows of the next unit: the heads that it searches, and the first scattered one's clones.
-fn rehearse(store: &dyn ObjectStore, walk: &Option<Walk>, pg_num: u32, with: Option<Algorithm>) {
+fn is_cold(store: &dyn ObjectStore, object: &ObjectId, before_ms: u64) -> Result<bool, StoreError> {
+    Ok(load_info(store, object)?.is_none_or(|info| info.modified_ms <= before_ms))
+}
+
+/// Reads the rows of the next unit: the objects that it searches, and the first scattered one's clones.
+fn rehearse(
+    store: &dyn ObjectStore,
+    walk: &Option<Walk>,
+    pg_num: u32,
+    with: Option<Algorithm>,
+    cold_before_ms: u64,
+) {
     let Some((id, last)) = walk else { return };
     let (first, end) = ObjectId::pg_key_range(*id, pg_num);
     let from = last.as_ref().map_or(first, |(object, _)| object.key());
     let objects = store.list(&from, true, &end, OBJECTS_PER_UNIT).unwrap_or_default();
 
-    for head in objects.iter().filter(|object| object.snap.is_head()) {
-        store.rehearse_read(head, 0..u64::MAX);
-        let offset = last.as_ref().filter(|last| last.0 == *head).map_or(0, |last| last.1);
-        if let Ok(Some(window)) = store.find_scattered(head, offset, with) {
-            store.rehearse_rewrite(head, window);
+    for object in &objects {
+        if !is_cold(store, object, cold_before_ms).unwrap_or(true) {
+            continue;
+        }
+        store.rehearse_read(object, 0..u64::MAX);
+        let offset = last.as_ref().filter(|last| last.0 == *object).map_or(0, |last| last.1);
+        if let Ok(Some(window)) = store.find_scattered(object, offset, with) {
+            return store.rehearse_rewrite(object, window);
         }
     }
 }
@@ -154,18 +167,19 @@ impl<S: ObjectStore> Osd<S> {
             return;
         };
 
+        let cold_before_ms = if is_ordered { u64::MAX } else { wall_ms.saturating_sub(COLD_MS) };
         let walk = self.core.rewriter.walk.clone();
         let with = walk.as_ref().and_then(|(id, _)| self.algorithm_of(*id));
         let pg_num = walk.as_ref().and_then(|(id, _)| self.pgs.get(id)).map_or(1, |pg| pg.pg_num);
         if !self
             .core
             .ctx(now, out)
-            .unit_has_rows(CLAIM, |store| rehearse(store, &walk, pg_num, with))
+            .unit_has_rows(CLAIM, |store| rehearse(store, &walk, pg_num, with, cold_before_ms))
         {
             return;
         }
 
-        match self.start_window(wall_ms) {
+        match self.start_window(cold_before_ms) {
             Ok(true) => self.core.rewriter.is_busy = true,
             Ok(false) => self.end_rewrite_unit(now, out),
             // Scrub reports the damage, and the rest of the PG waits for its next nomination.
@@ -178,7 +192,7 @@ impl<S: ObjectStore> Osd<S> {
     }
 
     /// Searches on from the last place. True if the store has begun to read a window.
-    fn start_window(&mut self, wall_ms: u64) -> Result<bool, StoreError> {
+    fn start_window(&mut self, cold_before_ms: u64) -> Result<bool, StoreError> {
         let Some((id, last)) = self.core.rewriter.walk.take() else { return Ok(false) };
         let (with, core) = (self.algorithm_of(id), &mut self.core);
         let Some(pg) = self.pgs.get(&id).filter(|pg| *pg.state() != State::Removing) else {
@@ -188,20 +202,19 @@ impl<S: ObjectStore> Osd<S> {
         let from = last.as_ref().map_or(first, |(object, _)| object.key());
         let objects = core.store.list(&from, true, &end, OBJECTS_PER_UNIT)?;
 
-        for head in objects.iter().filter(|object| object.snap.is_head()) {
-            let offset = last.as_ref().filter(|last| last.0 == *head).map_or(0, |last| last.1);
-            let modified_ms = load_info(&core.store, head)?.map_or(0, |info| info.modified_ms);
-            if !core.rewriter.is_ordered && wall_ms < modified_ms.saturating_add(COLD_MS) {
+        for object in &objects {
+            let offset = last.as_ref().filter(|last| last.0 == *object).map_or(0, |last| last.1);
+            if !is_cold(&core.store, object, cold_before_ms)? {
                 continue;
             }
-            let Some(window) = core.store.find_scattered(head, offset, with)? else {
-                with.map_or(Ok(()), |with| core.store.mark_compressed(head, with))?;
+            let Some(window) = core.store.find_scattered(object, offset, with)? else {
+                with.map_or(Ok(()), |with| core.store.mark_compressed(object, with))?;
                 continue;
             };
 
-            core.rewriter.walk = Some((id, Some((head.clone(), window.end))));
+            core.rewriter.walk = Some((id, Some((object.clone(), window.end))));
             let token = core.tokens.issue(Purpose::Rewrite);
-            let has_begun = core.store.begin_rewrite(token, head, window, with);
+            let has_begun = core.store.begin_rewrite(token, object, window, with);
             if has_begun != Ok(true) {
                 core.tokens.redeem(token);
             }

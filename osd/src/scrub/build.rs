@@ -17,7 +17,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 /// Data read at once: whole blocks.
-const READ_BYTES: u64 = 512 << 10;
+const READ_BYTES: u64 = 1 << 20;
 /// The digest of an object's data takes the checksums of so many blocks at a time.
 const DIGEST_BLOCKS: usize = 128;
 const OMAP_PAGE: usize = 1000;
@@ -100,7 +100,8 @@ impl Pg {
         match listed {
             Ok((objects, _)) => {
                 if let Some(builder) = &mut self.scrub.builder {
-                    builder.left = Some(objects.into());
+                    // The newest first, because the rewriter stores a block with its newest user.
+                    builder.left = Some(objects.into_iter().rev().collect());
                 }
                 self.build(ctx);
             }
@@ -214,17 +215,20 @@ impl Pg {
         let token = self.transfers.next_number();
         let Some(builder) = &mut self.scrub.builder else { return };
         let Some(current) = &mut builder.current else { return };
-        let Some(piece) = next_piece(current) else {
+        let mut pieces = next_pieces(current);
+        if pieces.is_empty() {
             builder
                 .done
                 .push(ScrubObject { data_crc: Some(digest(current)), ..current.record.clone() });
             builder.previous = builder.current.take();
             return;
-        };
-        let (offset, length) = (piece.start, piece.end - piece.start);
-        (current.token, current.reading) = (token, piece);
+        }
+
         let purpose = Purpose::Pg { pg: self.id, interval, what: PgPurpose::Scrub(token) };
-        ctx.store.read_in_background(ctx.tokens.issue(purpose), &current.object, offset, length);
+        let taken =
+            ctx.store.read_in_background(ctx.tokens.issue(purpose), &current.object, &pieces);
+        pieces.truncate(taken);
+        (current.token, current.reading) = (token, pieces);
     }
 
     pub(crate) fn scrub_on_committed(&mut self, _ctx: &mut PgContext<'_>, _token: u64) {}
@@ -243,17 +247,20 @@ impl Pg {
         if current.token != token {
             return;
         }
-        let Range { start, end } = current.reading;
         match result {
             Ok(data) => {
                 // The bytes were verified against these, so they stand for the data.
-                current.crcs[blocks(start..end)].copy_from_slice(&data.crcs);
-                current.verified.insert(start, end);
+                let mut crcs = data.crcs.into_iter();
+                for piece in &current.reading {
+                    current.crcs[blocks(piece.clone())]
+                        .fill_with(|| crcs.next().expect("each block has a checksum"));
+                    current.verified.insert(piece.start, piece.end);
+                }
             }
             Err(error) => {
                 let block = match error {
                     StoreError::Checksum { block, .. } => block,
-                    _ => start / BLOCK_U64,
+                    _ => current.reading[0].start / BLOCK_U64,
                 };
                 current.record.read_error = true;
                 current.record.bad_blocks.push(block);
@@ -297,20 +304,24 @@ fn begin(
             }
         }
     }
-    Current { object, record, token: 0, reading: 0..0, crcs, verified }
+    Current { object, record, token: 0, reading: Vec::new(), crcs, verified }
 }
 
-/// The first range after the last read that is not verified.
-fn next_piece(current: &Current) -> Option<Range<u64>> {
-    let mut start = current.reading.end;
-    if let Some((first, end)) = current.verified.next_from(start)
-        && first == start
-    {
-        start = end;
+/// The first ranges after the last read that are not verified. A clone's own blocks may be far apart in
+/// the object, and still one run on the disk.
+fn next_pieces(current: &Current) -> Vec<Range<u64>> {
+    let mut start = current.reading.last().map_or(0, |last| last.end);
+    let (mut pieces, mut room) = (Vec::new(), READ_BYTES);
+    while room > 0 && start < current.record.size {
+        let (first, after) = current.verified.next_from(start).unwrap_or((u64::MAX, u64::MAX));
+        let end = first.min(start + room).min(current.record.size);
+        if start < end {
+            pieces.push(start..end);
+            room -= end - start;
+        }
+        start = if end == first { after } else { end };
     }
-    let verified_from = current.verified.next_from(start).map_or(u64::MAX, |(first, _)| first);
-    let end = verified_from.min(start + READ_BYTES).min(current.record.size);
-    (start < end).then_some(start..end)
+    pieces
 }
 
 /// The checksum of all data. Members of every release must compute the same.

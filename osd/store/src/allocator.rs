@@ -36,6 +36,8 @@ pub(crate) struct Allocator {
     /// The blocks that the index holds. They count as used, but only the index records them.
     spilled: RangeSet,
     cursor: u64,
+    /// Where the blocks of clones were last gathered.
+    clone_cursor: u64,
     total: u64,
     reserve: u64,
 }
@@ -54,6 +56,7 @@ impl Allocator {
             lent: RangeSet::new(),
             spilled: RangeSet::new(),
             cursor,
+            clone_cursor: cursor,
             total,
             reserve,
         }
@@ -129,6 +132,15 @@ impl Allocator {
     /// The first block of `count` contiguous ones, if there is such a run.
     pub fn run(&mut self, count: u64) -> Option<u64> {
         self.find_anywhere(count).inspect(|&first| self.take(first, count))
+    }
+
+    /// The same for blocks that only snapshots have. They go with their snapshot, and among a head's
+    /// runs they would keep the space around them from joining when those move again.
+    pub fn run_for_clone(&mut self, count: u64) -> Option<u64> {
+        let cursor = std::mem::replace(&mut self.cursor, self.clone_cursor);
+        let first = self.run(count);
+        self.clone_cursor = std::mem::replace(&mut self.cursor, cursor);
+        first
     }
 
     fn find_anywhere(&mut self, count: u64) -> Option<u64> {

@@ -57,11 +57,17 @@ impl<K: Kv> ObjectStore for Store<K> {
     }
 
     fn read(&mut self, token: u64, object: &ObjectId, offset: u64, length: u64) {
-        self.start_read(token, object, (offset, length), false);
+        self.start_read(token, object, std::slice::from_ref(&(offset..offset + length)), false);
     }
 
-    fn read_in_background(&mut self, token: u64, object: &ObjectId, offset: u64, length: u64) {
-        self.start_read(token, object, (offset, length), true);
+    fn read_in_background(
+        &mut self,
+        token: u64,
+        object: &ObjectId,
+        ranges: &[Range<u64>],
+    ) -> usize {
+        self.start_read(token, object, ranges, true);
+        ranges.len()
     }
 
     fn stat(&self, object: &ObjectId) -> Result<Option<ObjectStat>, StoreError> {

@@ -98,10 +98,17 @@ pub trait ObjectStore {
     /// Reads `length` bytes at `offset`. What lies beyond the object's end must not be asked for.
     /// Holes read as zeroes.
     fn read(&mut self, token: u64, object: &ObjectId, offset: u64, length: u64);
-    /// The same with few disk requests at a time, so that others need not wait behind it.
+    /// The same with few disk requests at a time, so that others need not wait behind it. The ranges
+    /// begin at the borders of blocks. Returns how many of them it reads, and joins in the result.
     #[doc(hidden)]
-    fn read_in_background(&mut self, token: u64, object: &ObjectId, offset: u64, length: u64) {
-        self.read(token, object, offset, length);
+    fn read_in_background(
+        &mut self,
+        token: u64,
+        object: &ObjectId,
+        ranges: &[Range<u64>],
+    ) -> usize {
+        self.read(token, object, ranges[0].start, ranges[0].end - ranges[0].start);
+        1
     }
 
     fn stat(&self, object: &ObjectId) -> Result<Option<ObjectStat>, StoreError>;

@@ -15,6 +15,7 @@ use nacre_types::checksum::{BLOCK, BLOCK_U64, CRC_ZERO_BLOCK, crc32};
 use nacre_types::{ObjectId, RangeSet, SequenceMap, mutant};
 use nacre_wire::Data;
 use std::cmp::Reverse;
+use std::ops::Range;
 
 /// A background read has so many requests under way. If it sent all runs of a scattered range at once,
 /// a hard disk would keep clients waiting for seconds, and could be isolated as slow.
@@ -40,6 +41,7 @@ enum Source {
 
 #[derive(Debug)]
 struct Piece {
+    block: u64,
     source: Source,
     crc: u32,
     patches: Vec<Patch>,
@@ -127,18 +129,19 @@ impl<K: Kv> Store<K> {
         busy
     }
 
+    /// Reads the ranges as one. They must meet each other at the borders of blocks.
     pub(crate) fn start_read(
         &mut self,
         token: u64,
         id: &ObjectId,
-        (offset, length): (u64, u64),
+        ranges: &[Range<u64>],
         is_background: bool,
     ) {
         if self.failed {
             return;
         }
         self.stats.reads += 1;
-        match self.plan(token, id, offset, length) {
+        match self.plan(token, id, ranges) {
             Err(error) => self.events.push_back(StoreEvent::ReadDone { token, result: Err(error) }),
             Ok(read) if read.runs.is_empty() => self.finish_read(read),
             Ok(mut read) => {
@@ -164,8 +167,7 @@ impl<K: Kv> Store<K> {
         &mut self,
         token: u64,
         id: &ObjectId,
-        offset: u64,
-        length: u64,
+        ranges: &[Range<u64>],
     ) -> Result<Read, StoreError> {
         let mut object = self.load(id)?;
         if object.onode.is_none() {
@@ -175,21 +177,20 @@ impl<K: Kv> Store<K> {
         let mut read = Read {
             token,
             id: id.clone(),
-            offset,
-            length: length as usize,
+            offset: ranges[0].start,
+            length: ranges.iter().map(|range| range.end - range.start).sum::<u64>() as usize,
             pieces: Vec::new(),
             runs: Vec::new(),
             queued: Vec::new(),
             outstanding: 0,
             error: None,
         };
-        let blocks = if length == 0 {
-            0..0
-        } else {
-            offset / BLOCK_U64..(offset + length).div_ceil(BLOCK_U64)
-        };
-        read.pieces.reserve((blocks.end - blocks.start) as usize);
-        for block in blocks {
+        let is_border = |pair: &[Range<u64>]| (pair[0].end | pair[1].start) % BLOCK_U64 == 0;
+        assert!(ranges.windows(2).all(is_border), "only the ends of a read are partial blocks");
+
+        read.pieces.reserve(read.length.div_ceil(BLOCK) + 1);
+        let wanted = ranges.iter().filter(|range| !range.is_empty());
+        for block in wanted.flat_map(|it| it.start / BLOCK_U64..it.end.div_ceil(BLOCK_U64)) {
             let (index, at) = locate(block);
             let shard = self.shard(&mut object, index)?;
             let (disk_block, crc) = (shard.blocks[at], shard.crcs[at]);
@@ -229,7 +230,7 @@ impl<K: Kv> Store<K> {
                 Source::Disk { run, at: (read.runs[run].count - 1) as usize * BLOCK }
             };
             let crc = if disk_block == 0 { CRC_ZERO_BLOCK } else { crc };
-            read.pieces.push(Piece { source, crc, patches });
+            read.pieces.push(Piece { block, source, crc, patches });
         }
         read.outstanding = read.runs.len();
         self.cache.put(id, object);
@@ -288,8 +289,7 @@ fn assemble(read: &Read) -> Result<Data, StoreError> {
     let mut single = None;
     let mut unpacked: Option<(Unit, Bytes)> = None;
     for (at, piece) in read.pieces.iter().enumerate() {
-        let block = read.offset / BLOCK_U64 + at as u64;
-        let bad = || StoreError::Checksum { object: read.id.to_string(), block };
+        let bad = || StoreError::Checksum { object: read.id.to_string(), block: piece.block };
         let from = if at == 0 { head } else { 0 };
         let to = (end - at * BLOCK).min(BLOCK);
         let bytes = match &piece.source {

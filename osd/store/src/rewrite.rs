@@ -8,6 +8,9 @@
 //!
 //! No reader sees a change. Checksums are carried over, the object's clones go on sharing what they
 //! shared, and the old blocks pass through the quarantine like any that a write frees.
+//!
+//! A block moves with the newest member of the family that maps it. So the blocks that only snapshots
+//! still have are gathered too. Left behind, they would cut the head's old place into short runs.
 
 mod compress;
 
@@ -41,8 +44,11 @@ const NEEDLESS: &str = "store: needless rewrites";
 /// The window that is being read. Its blocks are logical ones.
 #[derive(Debug)]
 pub(crate) struct Rewrite {
-    head: ObjectId,
+    /// A head, or a clone.
+    subject: ObjectId,
     blocks: Range<u64>,
+    /// Those of them that are being read.
+    read: Vec<u64>,
     needs_gain: bool,
     algorithm: Option<Algorithm>,
 }
@@ -66,7 +72,7 @@ struct Plan {
     is_less_scattered: bool,
 }
 
-/// The head and its clones, taken out of the cache. The head is the first.
+/// The subject and its older clones, taken out of the cache. The subject is the first.
 type Family = Vec<(ObjectId, Box<Object>)>;
 
 /// The number of separate reads that these disk blocks take. Holes are left out.
@@ -89,24 +95,51 @@ impl<K: Kv> Store<K> {
     ) -> Result<Option<Range<u64>>, StoreError> {
         let onode = self.with_onode(id, Onode::default(), Onode::clone)?;
         let size = onode.size;
-        let runs_max = if buggify(NEEDLESS) { 0 } else { RUNS_MAX };
+        let runs_max = match id.snap.is_head() {
+            _ if buggify(NEEDLESS) => 0,
+            true => RUNS_MAX,
+            false => 1,
+        };
         let compresses = self.allowed(algorithm).is_some_and(|it| onode.compression != it as u32);
         if size <= if compresses { 1 } else { runs_max as u64 } * BLOCK_U64 {
             return Ok(None);
         }
 
+        let newer = self.newer_member(id)?;
         let window_bytes = WINDOW_BLOCKS * BLOCK_U64;
         for window in offset.div_ceil(window_bytes)..size.div_ceil(window_bytes) {
             let first = window as u32 * WINDOW_SHARDS;
             let mut blocks = Vec::new();
             for index in first..(first + WINDOW_SHARDS).min(shard_count(size)) {
-                blocks.extend(self.shard_copy(id, &onode, index)?.iter().flat_map(|it| it.blocks));
+                let own = self.shard_copy(id, &onode, index)?.into_iter().flat_map(|it| it.blocks);
+                match &newer {
+                    None => blocks.extend(own),
+                    Some((_, newer)) if newer.shard_key(index) == onode.shard_key(index) => {}
+                    Some((newer_id, newer)) => {
+                        let theirs = self.shard_copy(newer_id, newer, index)?;
+                        let is_left = |&(at, address): &(usize, u64)| {
+                            !is_packed(address)
+                                && theirs.as_ref().is_none_or(|it| it.blocks[at] != address)
+                        };
+                        blocks.extend(own.enumerate().filter(is_left).map(|(_, address)| address));
+                    }
+                }
             }
             if compresses && compress::may_shrink(&blocks) || runs(blocks) > runs_max {
                 return Ok(Some(window * window_bytes..size.min((window + 1) * window_bytes)));
             }
         }
         Ok(None)
+    }
+
+    /// The next clone after this one, or the head. A clone without either compares with nothing.
+    fn newer_member(&self, id: &ObjectId) -> Result<Option<(ObjectId, Onode)>, StoreError> {
+        if id.snap.is_head() {
+            return Ok(None);
+        }
+        let newer = self.list(&id.key(), false, &id.head().key(), 1)?.pop().unwrap_or(id.head());
+        let onode = self.with_onode(&newer, Onode::default(), Onode::clone)?;
+        Ok(Some((newer, onode)))
     }
 
     fn allowed(&self, algorithm: Option<Algorithm>) -> Option<Algorithm> {
@@ -117,24 +150,31 @@ impl<K: Kv> Store<K> {
     pub(crate) fn read_for_rewrite(
         &mut self,
         token: u64,
-        head: &ObjectId,
+        subject: &ObjectId,
         bytes: Range<u64>,
         algorithm: Option<Algorithm>,
     ) -> Result<bool, StoreError> {
         // Whole blocks, because the last one's checksum also covers the zeroes after the end.
         let blocks = bytes.start / BLOCK_U64..bytes.end.div_ceil(BLOCK_U64);
-        let rewrite = Rewrite {
-            head: head.clone(),
-            blocks: blocks.clone(),
+        let mut rewrite = Rewrite {
+            subject: subject.clone(),
+            blocks,
+            read: Vec::new(),
             needs_gain: !buggify(NEEDLESS),
             algorithm: self.allowed(algorithm),
         };
-        if self.failed || self.with_plan(&rewrite, |_, _, plan| plan.moves.is_empty())? {
+        if !self.failed {
+            let moving =
+                |_: &mut _, _: &mut _, plan: Plan| plan.moves.iter().map(|it| it.block).collect();
+            rewrite.read = self.with_plan(&rewrite, moving)?;
+        }
+        if rewrite.read.is_empty() {
             return Ok(false);
         }
+
+        let ranges = rewrite.read.iter().map(|block| block * BLOCK_U64..(block + 1) * BLOCK_U64);
+        self.read_in_background(token, subject, &Vec::from_iter(ranges));
         self.rewrite = Some(rewrite);
-        let length = (blocks.end - blocks.start) * BLOCK_U64;
-        self.read_in_background(token, head, blocks.start * BLOCK_U64, length);
         Ok(true)
     }
 
@@ -142,7 +182,7 @@ impl<K: Kv> Store<K> {
     #[inline]
     pub(crate) fn cancel_rewrite_by(&mut self, transaction: &Transaction) {
         if !mutant!(RewriteUndoesWrite) {
-            self.rewrite.take_if(|rewrite| transaction.objects().contains(&rewrite.head));
+            self.rewrite.take_if(|rewrite| transaction.objects().contains(&rewrite.subject));
         }
     }
 
@@ -153,12 +193,16 @@ impl<K: Kv> Store<K> {
             return Ok(0);
         };
         let bytes_of = |one: &Move| {
-            let at = (one.block - rewrite.blocks.start) as usize * BLOCK;
+            let at = rewrite.read.binary_search(&one.block).expect("it was read") * BLOCK;
             &data.bytes[at..at + BLOCK]
         };
 
         let moved = self.with_plan(&rewrite, |store, family, mut plan| {
+            // More can move now if a newer clone has gone. That is for the next walk.
             let moves = &mut plan.moves;
+            if moves.iter().any(|one| rewrite.read.binary_search(&one.block).is_err()) {
+                return Ok(0);
+            }
             if mutant!(RewriteUndoesWrite) {
                 moves.iter_mut().for_each(|one| one.crc = crc32(bytes_of(one)));
             }
@@ -173,7 +217,11 @@ impl<K: Kv> Store<K> {
             if !is_smaller && !is_better && rewrite.needs_gain {
                 return Ok(0);
             }
-            let Some(first) = store.allocator.run(layout.blocks()) else { return Ok(0) };
+            let first = match rewrite.subject.snap.is_head() {
+                true => store.allocator.run(layout.blocks()),
+                false => store.allocator.run_for_clone(layout.blocks()),
+            };
+            let Some(first) = first else { return Ok(0) };
 
             if store.overlay.top().record_bytes() > store.record_bytes_max() {
                 store.overlay.push_layer();
@@ -245,7 +293,7 @@ impl<K: Kv> Store<K> {
     ) -> Result<T, StoreError> {
         let mut family = Family::new();
         let plan = self
-            .load_family(&rewrite.head, &mut family)
+            .load_family(&rewrite.subject, &mut family)
             .and_then(|()| self.plan_moves(rewrite, &mut family));
         let result = plan.map(|plan| act(self, &mut family, plan));
         family.into_iter().for_each(|(id, object)| self.close(&id, object));
@@ -253,18 +301,19 @@ impl<K: Kv> Store<K> {
         result
     }
 
-    /// The head, and then its clones unless they are too many.
-    pub(crate) fn family_of(&self, head: &ObjectId) -> Result<Vec<ObjectId>, StoreError> {
-        let mut ids = self.list(&head.at(SnapId(0)).key(), true, &head.key(), CLONES_MAX + 1)?;
+    /// The subject, and then its older clones unless they are too many.
+    pub(crate) fn family_of(&self, subject: &ObjectId) -> Result<Vec<ObjectId>, StoreError> {
+        let oldest = subject.at(SnapId(0)).key();
+        let mut ids = self.list(&oldest, true, &subject.key(), CLONES_MAX + 1)?;
         if ids.len() > CLONES_MAX {
             ids.clear();
         }
-        ids.insert(0, head.clone());
+        ids.insert(0, subject.clone());
         Ok(ids)
     }
 
-    fn load_family(&mut self, head: &ObjectId, family: &mut Family) -> Result<(), StoreError> {
-        for id in self.family_of(head)? {
+    fn load_family(&mut self, subject: &ObjectId, family: &mut Family) -> Result<(), StoreError> {
+        for id in self.family_of(subject)? {
             let object = self.load(&id)?;
             family.push((id, object));
         }
@@ -296,6 +345,7 @@ impl<K: Kv> Store<K> {
         let mut counts = Change::default();
         let (mut unmoved, mut freed) = (BTreeMap::new(), 0);
         let (mut groups, mut groups_index) = (Vec::new(), None);
+        let is_head = rewrite.subject.snap.is_head();
         for block in rewrite.blocks.clone() {
             let (index, at) = locate(block);
             let shard = self.shard(&mut family[0].1, index)?;
@@ -325,10 +375,10 @@ impl<K: Kv> Store<K> {
                 }
             }
 
-            // A block stays if an object outside the family maps it too, or if a merge is to read it.
+            // A block stays if a newer member or another object maps it too, or if a merge is to read it.
             before.push(from);
             let is_whole = match is_packed(from) {
-                true => rewrite.algorithm.is_some() && users.contains(&0),
+                true => is_head && rewrite.algorithm.is_some() && users.contains(&0),
                 false => shards == references || mutant!(RewriteMissesUser) && shards > 0,
             };
             if is_whole && !is_patched {
@@ -346,8 +396,11 @@ impl<K: Kv> Store<K> {
             object.shards.range(locate(rewrite.blocks.start).0..).take(WINDOW_SHARDS as usize)
         });
         let record_bytes: usize = shards.map(|(_, shard)| shard.encode().len()).sum();
-        let is_less_scattered = 2 * runs(after) <= runs(before);
         let sources: Vec<u64> = moves.iter().map(|one| one.from).collect();
+        let is_less_scattered = match is_head {
+            true => 2 * runs(after) <= runs(before),
+            false => runs(sources.iter().copied()) > 1,
+        };
         let may_shrink = rewrite.algorithm.is_some() && compress::may_shrink(&sources);
 
         // Compression frees space, so it goes on where the disk has no more to spare for order.

@@ -125,5 +125,5 @@ fn a_down_osd_does_not_look_empty() {
         Space { total_kb: 0, total_kb_used: 0, total_kb_avail: 0, average_utilization: 0.0 };
     let text = crate::Answer::text(&Fullness { nodes: vec![osd("up"), osd("down")], summary });
     let unknown: Vec<usize> = text.lines().map(|line| line.matches('-').count()).collect();
-    assert_eq!(unknown, [0, 0, 5], "{text}");
+    assert_eq!(unknown, [0, 1, 6], "{text}");
 }

@@ -110,16 +110,24 @@ impl Fetcher {
         let (sender, jobs) = mpsc::channel::<(u64, Vec<Missing>)>();
         let (its_db, its_shared) = (db.clone(), shared.clone());
         let work = move || {
-            for (token, all) in jobs {
-                for rows in all.iter().take_while(|_| !its_shared.is_closing.load(Relaxed)) {
+            // Fetches take turns row by row, so a client's does not wait for all of a long one.
+            let mut open = VecDeque::new();
+            while let Some((token, mut all)) = open.pop_front().or_else(|| jobs.recv().ok()) {
+                if let Some(rows) = all.pop().filter(|_| !its_shared.is_closing.load(Relaxed)) {
                     its_shared.state().reading_since = Some(Instant::now());
                     // The read that needs these rows meets the same error, and reports it.
-                    let _ = its_db.with("fetch", |db| its_shared.fetch(db, rows));
+                    let _ = its_db.with("fetch", |db| its_shared.fetch(db, &rows));
                 }
+
+                open.extend(jobs.try_iter());
                 let mut state = its_shared.state();
                 state.reading_since = None;
-                state.ended.push_back(token);
-                state.waker.iter().for_each(Waker::wake_by_ref);
+                if all.is_empty() {
+                    state.ended.push_back(token);
+                    state.waker.iter().for_each(Waker::wake_by_ref);
+                } else {
+                    open.push_back((token, all));
+                }
             }
         };
         let thread = thread::Builder::new().name("kv-fetch".into()).spawn(work)?;

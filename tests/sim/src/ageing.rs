@@ -101,6 +101,7 @@ impl Drill {
     fn new(shape: Shape, seed: u64, print: bool) -> Result<Drill, String> {
         let options = Options {
             work: Work { files: true, ..Work::REGISTERS },
+            cold: true,
             disk_bytes: (8 * shape.image_bytes).max(128 << 20),
             level: Level::new(u64::from(Feature::SharedShards.level().get()) - 1),
             ..options(seed)
@@ -113,7 +114,7 @@ impl Drill {
 
         // The drill orders its deep scrubs and rewrites, so that it can measure them apart.
         let (who, name) = ("osd".into(), "osd_auto_defragment".into());
-        ask(&mut cluster, config::Set { who, name, value: "false".to_owned().into() })?;
+        ask(&mut cluster, config::Set { who, name, value: "none".to_owned().into() })?;
         ask(&mut cluster, osd::Set { key: "nodeep-scrub".into() })?;
         let tenants = Tenants::open(&mut cluster, shape)?;
         let guest = Guest::start(&mut cluster);
@@ -178,6 +179,8 @@ impl Drill {
         self.with_tenants("reading files and keys", async |tenants| tenants.check_names().await)?;
 
         year.index_rows += self.index_rows();
+        year.fragmented_permille +=
+            self.each_osd(|node| node.osd().store().fragmented_permille()).sum::<u32>();
         year.months += 1;
         Ok(())
     }

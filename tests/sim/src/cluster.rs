@@ -364,7 +364,7 @@ impl SimCluster {
         };
         let latency = self.world.options.disk_latency_mean;
         let rng = self.world.rng.fork();
-        let (now, plant) = (self.world.now, self.world.options.plant);
+        let (now, plant) = (self.world.now, (self.world.options.plant, self.world.options.cold));
         let open = |disk| OsdNode::open(config.clone(), disk, now, latency, rng.clone(), plant);
         let has_twin = self.has_twin(NodeId::Osd(at)) && !disk.is_flaky();
         let twin = has_twin.then(|| open(disk.copy()).ok()).flatten();

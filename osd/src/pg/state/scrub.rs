@@ -361,7 +361,7 @@ pub struct Current {
     pub record: ScrubObject,
     /// The read that is under way.
     pub token: u64,
-    pub reading: std::ops::Range<u64>,
+    pub reading: Vec<std::ops::Range<u64>>,
     /// The checksum of each block, which is known in the ranges that are `verified`.
     pub crcs: Vec<u32>,
     pub verified: RangeSet,

@@ -4,7 +4,8 @@ use super::SimKv;
 use crate::index::keys::{self, ShardKey};
 use crate::{Fetch, Missing};
 use bytes::Bytes;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound;
 
 /// The model forgets all when it has more ranges, so rows also vanish between a fetch and their use.
 const RANGES_MAX: usize = 600;
@@ -13,8 +14,9 @@ const RANGES_MAX: usize = 600;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cache {
     pub is_modelled: bool,
-    /// Ranges of keys that are in memory, each with both of its ends.
-    ranges: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The first and the last key of each range that is in memory. No two overlap.
+    ranges: BTreeMap<Vec<u8>, Vec<u8>>,
+    ranges_max: usize,
     fetches: VecDeque<(u64, Vec<Missing>)>,
     ended: VecDeque<u64>,
     /// The first keys of the reads that have blocked their caller.
@@ -22,8 +24,13 @@ pub(super) struct Cache {
 }
 
 impl Cache {
+    /// The last range that begins at or before the key.
+    fn before(&self, key: &[u8]) -> Option<(&Vec<u8>, &Vec<u8>)> {
+        self.ranges.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()
+    }
+
     fn has(&self, first: &[u8], last: &[u8]) -> bool {
-        self.ranges.iter().any(|range| range.0[..] <= *first && *last <= range.1[..])
+        self.before(first).is_some_and(|(_, end)| *last <= end[..])
     }
 
     /// Notes a read that would have waited for the disk.
@@ -35,23 +42,50 @@ impl Cache {
         }
     }
 
-    fn add(&mut self, first: Vec<u8>, last: Vec<u8>) {
-        if self.has(&first, &last) {
-            return;
-        }
-        if self.ranges.len() >= RANGES_MAX {
+    fn add(&mut self, mut first: Vec<u8>, mut last: Vec<u8>) {
+        if self.ranges.len() >= self.ranges_max {
             self.ranges.clear();
         }
-        self.ranges.push((first, last));
+        while let Some((start, end)) = self.before(&last).filter(|(_, end)| **end >= first) {
+            let (start, end) = (start.clone(), end.clone());
+            self.ranges.remove(&start);
+            (first, last) = (first.min(start), last.max(end));
+        }
+        self.ranges.insert(first, last);
     }
+
+    fn add_fetched(&mut self, missing: Missing) {
+        match missing {
+            // The counts of one shard's generations lie in one block of a real index.
+            Missing::Key(key) if key.starts_with(keys::USERS.0) => {
+                let first = ShardKey::parse(&key)
+                    .map(|key| ShardKey { generation: ShardKey::FIRST, ..key });
+                let first = first.map_or(key, ShardKey::users);
+                self.add(first.clone(), [&first[..], &[0xff]].concat());
+            }
+            Missing::Key(key) => self.add(key.clone(), key),
+            Missing::Range { first, end } => self.add(first, end),
+        }
+    }
+}
+
+/// Rows of one kind and number lie together, and take one seek.
+fn place_of(missing: &Missing) -> &[u8] {
+    let (Missing::Key(key) | Missing::Range { first: key, .. }) = missing;
+    &key[..key.len().min(keys::HEAD_BYTES)]
 }
 
 #[doc(hidden)]
 impl SimKv {
     /// Forgets what is in memory, as on a hard disk with a large index.
     pub fn make_cold(&self) {
+        self.make_cold_with(RANGES_MAX);
+    }
+
+    /// The same, with room for so many ranges.
+    pub fn make_cold_with(&self, ranges_max: usize) {
         let mut cache = self.cache();
-        (cache.is_modelled, cache.ranges) = (true, Vec::new());
+        (cache.is_modelled, cache.ranges, cache.ranges_max) = (true, BTreeMap::new(), ranges_max);
     }
 
     /// For a new process, which has no fetches and has everything in memory until `make_cold`.
@@ -63,38 +97,29 @@ impl SimKv {
         !self.cache().fetches.is_empty()
     }
 
-    /// The seeks that the oldest fetch takes. Rows of one kind and number lie together.
-    pub fn fetch_seeks(&self) -> usize {
-        let cache = self.cache();
-        let places = cache.fetches.iter().take(1).flat_map(|(_, rows)| rows).map(|missing| {
-            let (Missing::Key(key) | Missing::Range { first: key, .. }) = missing;
-            &key[..key.len().min(keys::HEAD_BYTES)]
-        });
-        places.collect::<BTreeSet<_>>().len()
-    }
-
     /// Has everything in memory again. Fetches that are under way end as usual.
     pub fn make_warm(&self) {
-        self.cache().ranges = vec![(Vec::new(), vec![0xff; 2])];
+        self.cache().ranges = [(Vec::new(), vec![0xff; 2])].into();
     }
 
-    /// Ends the oldest fetch. The store learns of that at its next step.
+    /// Reads what one seek brings for the fetch whose turn it is. If that ends the fetch, the store learns
+    /// of it at its next step.
+    pub fn advance_fetch(&self) {
+        let mut cache = self.cache();
+        let Some((token, mut rows)) = cache.fetches.pop_front() else { return };
+        let place = rows.first().map(|first| place_of(first).to_vec()).unwrap_or_default();
+        rows.extract_if(.., |it| place_of(it) == place).for_each(|it| cache.add_fetched(it));
+        match rows.is_empty() {
+            true => cache.ended.push_back(token),
+            false => cache.fetches.push_back((token, rows)),
+        }
+    }
+
+    /// Ends the oldest fetch at once.
     pub fn complete_fetch(&self) {
         let mut cache = self.cache();
         let Some((token, rows)) = cache.fetches.pop_front() else { return };
-        for missing in rows {
-            match missing {
-                // The counts of one shard's generations lie in one block of a real index.
-                Missing::Key(key) if key.starts_with(keys::USERS.0) => {
-                    let first = ShardKey::parse(&key)
-                        .map(|key| ShardKey { generation: ShardKey::FIRST, ..key });
-                    let first = first.map_or(key, ShardKey::users);
-                    cache.add(first.clone(), [&first[..], &[0xff]].concat());
-                }
-                Missing::Key(key) => cache.add(key.clone(), key),
-                Missing::Range { first, end } => cache.add(first, end),
-            }
-        }
+        rows.into_iter().for_each(|missing| cache.add_fetched(missing));
         cache.ended.push_back(token);
     }
 

@@ -56,6 +56,21 @@ fn a_rewrite_makes_the_head_contiguous_and_keeps_its_blocks_shared() {
 }
 
 #[test]
+fn the_blocks_that_only_clones_have_are_gathered_once() {
+    let (mut host, head) = aged(5);
+    let used = host.store().usage().used_bytes;
+    for clone in [1, 2, 3].map(|snap| head.at(SnapId(snap))) {
+        assert!(rewrite_all(&mut host, &clone) >= 28, "{clone}");
+        assert!(!is_scattered(&mut host, &clone));
+    }
+    host.crash();
+    rewrite_all(&mut host, &head);
+    host.fsck();
+    host.compare();
+    assert_eq!(host.store().usage().used_bytes, used);
+}
+
+#[test]
 fn a_rewrite_survives_a_crash_at_every_boundary() {
     for steps in 0..24 {
         let (mut host, head) = aged(steps);
@@ -121,8 +136,9 @@ fn rewrites_among_random_transactions_and_crashes_change_nothing() {
             let algorithm =
                 [None, Some(Algorithm::Lz4), Some(Algorithm::Zstd)][host.rng.below(3) as usize];
             host.algorithm = algorithm;
-            let window = host.store().find_scattered(&head, 0, algorithm).unwrap();
-            let data = window.and_then(|window| host.read_for_rewrite(&head, window));
+            let subject = if host.rng.chance(1, 4) { head.at(SnapId(3)) } else { head.clone() };
+            let window = host.store().find_scattered(&subject, 0, algorithm).unwrap();
+            let data = window.and_then(|window| host.read_for_rewrite(&subject, window));
             if data.is_none() || host.rng.chance(1, 3) {
                 let t = host.random_transaction(4, 100 << 10);
                 host.submit(t);

@@ -38,6 +38,7 @@ pub(super) struct Year {
     pub rewriting: Work,
     /// At the start of each deep scrub.
     pub stored_bytes: u64,
+    pub fragmented_permille: u32,
     pub index_rows: u64,
     pub index_bytes_written: u64,
     /// The most disk requests that 128 MiB of the image took.
@@ -98,6 +99,9 @@ const FIGURES: &[Figure] = &[
         year.stored_bytes as f64 / super::OSDS as f64 / 1e6 / year.scrubbing.took.as_secs_f64()
     }),
     Figure("requests to read 128 MiB", Limit::Max(IMAGE_READS_MAX), |year| year.image_reads as f64),
+    Figure("free space in short runs, %", Limit::None, |year| {
+        year.monthly(f64::from(year.fragmented_permille) / 10.0 / super::OSDS as f64)
+    }),
     Figure("a night's trimming, s", Limit::Cost, |year| {
         year.monthly(year.trimming.took.as_secs_f64())
     }),

@@ -20,6 +20,9 @@ use std::time::Duration;
 /// Small, so that checkpoints happen in a run.
 const JOURNAL_BYTES: u64 = 4 << 20;
 
+/// Half of the blocks in the default cache of a real index.
+const CACHED_RANGES: usize = 4096;
+
 /// What survives the process.
 pub struct OsdDisk {
     pub disk: SimDisk,
@@ -126,10 +129,15 @@ impl OsdNode {
         now: Instant,
         latency_mean: Duration,
         mut rng: Rng,
-        plant: Plant,
+        (plant, is_cold): (Plant, bool),
     ) -> Result<OsdNode, Refusal> {
         // Objects here are small: few would leave a larger piece.
-        let store_config = StoreConfig { discard_bytes_min: 4096, ..StoreConfig::default() };
+        let mut store_config = StoreConfig { discard_bytes_min: 4096, ..StoreConfig::default() };
+        if is_cold {
+            // On a large disk, most objects are not in these caches either.
+            let config = &mut store_config;
+            (config.cache_objects, config.cache_shards, config.cache_references) = (16, 128, 32);
+        }
         parts.kv.reset_cache();
         let store = match Store::mount(&mut parts.disk, parts.kv.clone(), store_config) {
             Ok(store) => store,
@@ -302,7 +310,7 @@ impl OsdNode {
             (self.head, self.disk_at) = (is_hard.then(Head::default), None);
             self.flushed_bytes = self.kv.bytes_written();
             self.kv.take_waits();
-            if is_hard { self.kv.make_cold() } else { self.kv.make_warm() }
+            if is_hard { self.kv.make_cold_with(CACHED_RANGES) } else { self.kv.make_warm() }
         }
         is_hard == self.head.is_some()
     }
@@ -310,15 +318,20 @@ impl OsdNode {
     /// Gives the index's work of one step to the head. The process stands still while it waits for rows.
     fn charge_index(&mut self, now: Instant, out: &mut Vec<Output>) {
         let Some(head) = &mut self.head else { return };
-        if let waits @ 1.. = self.kv.take_waits().len() {
+        let keys = self.kv.take_waits();
+        if let waits @ 1.. = keys.len() {
+            let kinds =
+                String::from_iter(keys.iter().flat_map(|key| key.first()).map(|&it| it as char));
+            out.push(Output::Log(format!("waits for index rows of the kinds {kinds}")));
+
             let turn = head.serve_index(now, waits, 0).since(now);
             self.counts.longest_turn = self.counts.longest_turn.max(SEEK * waits as u32);
             self.counts.index_seeks += waits as u64;
             out.push(Output::Stall(turn));
         }
         if self.fetch_at.is_none() && self.kv.is_fetching() {
-            self.counts.index_seeks += self.kv.fetch_seeks() as u64;
-            self.fetch_at = Some(head.serve_index(now, self.kv.fetch_seeks(), 0));
+            self.counts.index_seeks += 1;
+            self.fetch_at = Some(head.serve_index(now, 1, 0));
         }
         if self.flush_at.is_none() && self.kv.is_flushing() {
             let before = std::mem::replace(&mut self.flushed_bytes, self.kv.bytes_written());
@@ -480,7 +493,11 @@ impl Node for OsdNode {
             }
         }
         if self.fetch_at.take_if(|at| *at <= now).is_some() {
-            self.kv.complete_fetch();
+            if self.head.is_some() {
+                self.kv.advance_fetch()
+            } else {
+                self.kv.complete_fetch()
+            }
             self.step(now, OsdEvent::Tick { wall_ms }, out);
         }
         if !self.ended && self.osd.next_deadline().is_some_and(|at| at <= now) {
