@@ -25,7 +25,7 @@ pub enum Purpose {
     /// The read of a fragmented window, or the commit of its new place.
     Rewrite,
     /// The index rows of a unit of background work.
-    UnitRows((PgId, crate::pg::shared::Task)),
+    UnitRows((PgId, Task)),
     /// The index rows of a PG's other work.
     Rows(PgId, PgRows),
     /// Nobody waits for it.
@@ -35,6 +35,15 @@ pub enum Purpose {
         interval: Epoch,
         what: PgPurpose,
     },
+}
+
+/// A kind of work that the budget admits.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Task {
+    Trim,
+    Removal,
+    Scrub,
+    Rewrite,
 }
 
 /// Who waits for index rows in a PG.

@@ -64,6 +64,7 @@ const TESTS: &[(&str, &str, Runs)] = &[
     ("operations/kubernetes-copies.md", "tests/kubernetes/copies", Runs::Plain),
     ("operations/images.md", "tests/block/tls.rs", Runs::Language("sh")),
     ("operations/background.md", "tests/cluster/maintenance/background.rs", Runs::Plain),
+    ("operations/compression.md", "tests/cluster/maintenance/compression.rs", Runs::Plain),
     ("operations/backup.md", "tests/copies/backup/drill.rs", Runs::Plain),
     ("operations/mirroring.md", "tests/copies/mirror.rs", Runs::Plain),
     ("operations/s3-import.md", "tests/copies/buckets.rs", Runs::Plain),

@@ -990,6 +990,10 @@ spec:
           spec:
             description: A replicated or erasure-coded pool.
             properties:
+              compression:
+                description: "Compress the pool's data in the background with `lz4` or `zstd`, or stop that with `none`. It excludes `erasureCoded`. Default: the pool keeps its setting."
+                nullable: true
+                type: string
               crushRoot:
                 description: >-
                   Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
@@ -1212,6 +1216,10 @@ spec:
                 items:
                   description: The data pool of a file system.
                   properties:
+                    compression:
+                      description: "Compress the pool's data in the background with `lz4` or `zstd`, or stop that with `none`. It excludes `erasureCoded`. Default: the pool keeps its setting."
+                      nullable: true
+                      type: string
                     crushRoot:
                       description: >-
                         Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot
@@ -1511,6 +1519,10 @@ spec:
                 description: The pool for objects, buckets and accounts.
                 nullable: true
                 properties:
+                  compression:
+                    description: "Compress the pool's data in the background with `lz4` or `zstd`, or stop that with `none`. It excludes `erasureCoded`. Default: the pool keeps its setting."
+                    nullable: true
+                    type: string
                   crushRoot:
                     description: >-
                       Use only the OSDs below this bucket of the CRUSH map, such as a zone. It cannot

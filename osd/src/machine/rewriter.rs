@@ -36,6 +36,8 @@ const COMPRESS_PERIOD_NEARFULL: Duration = Duration::from_secs(60);
 const LOOK_PERIOD: Duration = Duration::from_secs(10);
 /// The objects that one unit looks at. Each may cost a seek in the index.
 const OBJECTS_PER_UNIT: usize = 8;
+/// The offset in an object that the walk is done with.
+const PASSED: u64 = 1 << 40;
 /// The claim belongs to no PG, so that the end of an interval does not drop it.
 const CLAIM: (PgId, Task) = (OSD_META, Task::Rewrite);
 
@@ -71,13 +73,16 @@ fn rehearse(
     let Some((id, last)) = walk else { return };
     let (first, end) = ObjectId::pg_key_range(*id, pg_num);
     let from = last.as_ref().map_or(first, |(object, _)| object.key());
-    let objects = store.list(&from, true, &end, OBJECTS_PER_UNIT).unwrap_or_default();
+    let objects = store.list(&from, true, &end, OBJECTS_PER_UNIT + 1).unwrap_or_default();
 
-    for object in &objects {
+    for (at, object) in objects.iter().enumerate().take(OBJECTS_PER_UNIT) {
         if !is_cold(store, object, cold_before_ms).unwrap_or(true) {
             continue;
         }
-        store.rehearse_read(object, 0..u64::MAX);
+        // A clone is compared with the next member of its family.
+        let compared = objects[at..].iter().take(if object.snap.is_head() { 1 } else { 2 });
+        compared.for_each(|one| store.rehearse_read(one, 0..u64::MAX));
+
         let offset = last.as_ref().filter(|last| last.0 == *object).map_or(0, |last| last.1);
         if let Ok(Some(window)) = store.find_scattered(object, offset, with) {
             return store.rehearse_rewrite(object, window);
@@ -208,6 +213,7 @@ impl<S: ObjectStore> Osd<S> {
                 continue;
             }
             let Some(window) = core.store.find_scattered(object, offset, with)? else {
+                let with = with.filter(|_| offset != PASSED);
                 with.map_or(Ok(()), |with| core.store.mark_compressed(object, with))?;
                 continue;
             };
@@ -221,7 +227,7 @@ impl<S: ObjectStore> Osd<S> {
             return has_begun;
         }
 
-        let next = objects.get(OBJECTS_PER_UNIT - 1).map(|object| (object.clone(), 1 << 40));
+        let next = objects.get(OBJECTS_PER_UNIT - 1).map(|object| (object.clone(), PASSED));
         core.rewriter.walk = next.map(|next| (id, Some(next)));
         Ok(false)
     }

@@ -238,8 +238,8 @@ impl Pg {
             self.fail(ctx, id, ErrorCode::TryAgain, "this copy is not whole: ask the primary");
         } else if let Some(error) = failed {
             self.read_failed(ctx, id, &head, error);
-        } else if write && self.ready_to_inherit(ctx, id) != Readiness::Ready {
-            // What it is made of is on the move since: it asks again.
+        } else if write && self.readiness(ctx, id, &head) != Readiness::Ready {
+            // A scrub, a backfill or a repair has reached the object or its parent since: it asks again.
             if let Some(op) = self.pipeline.get_mut(id) {
                 (op.reads, op.wanted, op.arrived) = Default::default();
             }

@@ -117,7 +117,6 @@ impl Pg {
                 continue;
             };
             let (write, no_wait) = (op.write, op.message.no_wait);
-            let removes = write && self.only_removes(ctx, op);
             let drains_reads = write || self.watch.saves.unsaved.contains_key(head);
             let wait = if executing || (drains_reads && readers > 0) {
                 Some(Needs::EarlierOperations)
@@ -132,16 +131,7 @@ impl Pg {
             } else if let Some(needs) = self.coding_wait(ctx.now, id) {
                 Some(needs)
             } else {
-                let ready = match write {
-                    true if removes => self.ready_to_remove(ctx, head),
-                    true => self.ready_to_write(ctx, head),
-                    false => self.ready_to_read(ctx, head),
-                };
-                let ready = match ready {
-                    Readiness::Ready => self.ready_to_inherit(ctx, id),
-                    other => other,
-                };
-                match ready {
+                match self.readiness(ctx, id, head) {
                     Readiness::Ready => self.qos_wait(ctx, id),
                     Readiness::Wait(needs) => Some(needs),
                     Readiness::Unfound if no_wait => {
@@ -173,6 +163,25 @@ impl Pg {
             self.start(ctx, id);
         }
         self.pipeline.drop_idle(head);
+    }
+
+    /// Whether recovery, backfill and scrub let the operation run now. A write that has waited for
+    /// the disk since must ask again.
+    pub(super) fn readiness(
+        &mut self,
+        ctx: &mut PgContext<'_>,
+        id: u64,
+        head: &ObjectId,
+    ) -> Readiness {
+        let ready = match self.pipeline.get(id) {
+            Some(op) if op.write && self.only_removes(ctx, op) => self.ready_to_remove(ctx, head),
+            Some(op) if op.write => self.ready_to_write(ctx, head),
+            _ => self.ready_to_read(ctx, head),
+        };
+        match ready {
+            Readiness::Ready => self.ready_to_inherit(ctx, id),
+            other => other,
+        }
     }
 
     /// Whether an operation reads omap keys and nothing else, none of which a write that is not

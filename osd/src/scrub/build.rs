@@ -64,6 +64,12 @@ impl Pg {
             return;
         }
 
+        // A repeated request has crossed the reply, or the reply was lost.
+        if let Some((_, objects)) = scrub.described.as_ref().filter(|it| it.0 == *request) {
+            let objects = objects.clone();
+            return self.send_scrub_map(ctx, from, request, objects);
+        }
+
         let is_first = |(asked, _): &(ScrubRequest, _)| {
             second.is_some_and(|second| second.first == asked.scrub) && asked.after == request.after
         };
@@ -144,7 +150,12 @@ impl Pg {
                 break;
             };
             let (deep, after) = (builder.request.deep, builder.omap.1.clone());
-            if !self.scrub_has_rows(ctx, |store| rehearse(store, &object, deep, after.as_deref())) {
+            let previous = builder.previous.as_ref().map(|it| it.object.clone());
+            let previous = previous.filter(|previous| previous.hash == object.hash);
+            if !self.scrub_has_rows(ctx, |store| {
+                rehearse(store, &object, deep, after.as_deref());
+                previous.iter().for_each(|previous| store.rehearse_read(previous, 0..u64::MAX));
+            }) {
                 return;
             }
 
@@ -196,17 +207,19 @@ impl Pg {
         if builder.request.deep && builder.done.len() <= DESCRIBED_MAX {
             self.scrub.described = Some((builder.request.clone(), builder.done.clone()));
         }
-        let map = ScrubMap {
-            interval: builder.request.interval,
-            scrub: builder.request.scrub,
-            objects: builder.done,
-            end: builder.request.end,
-        };
-        if builder.to == self.me {
-            self.on_scrub_map(ctx, builder.to, &map);
-        } else {
-            self.send(ctx, builder.to, map);
-        }
+        self.send_scrub_map(ctx, builder.to, &builder.request, builder.done);
+    }
+
+    fn send_scrub_map(
+        &mut self,
+        ctx: &mut PgContext<'_>,
+        to: OsdId,
+        request: &ScrubRequest,
+        objects: Vec<ScrubObject>,
+    ) {
+        let (interval, scrub, end) = (request.interval, request.scrub, request.end.clone());
+        let map = ScrubMap { interval, scrub, objects, end };
+        if to == self.me { self.on_scrub_map(ctx, to, &map) } else { self.send(ctx, to, map) }
     }
 
     /// Reads the next piece of the current object that is not verified, or takes it as done.

@@ -4,7 +4,7 @@
 
 use crate::apply::Change;
 use crate::io::Purpose;
-use crate::packed::{block_in, disk_blocks};
+use crate::packed::{block_in, disk_blocks, is_packed};
 use crate::store::Store;
 use crate::write::locate;
 use crate::{DiskError, Kv, StoreError};
@@ -76,7 +76,10 @@ impl<K: Kv> Store<K> {
         if object.onode.as_ref().is_some_and(|o| o.number == number) {
             let (index, at) = locate(block);
             let shard = self.shard(&mut object, index)?;
-            if shard.patches_of(at).next().is_some() {
+            // A shared or packed block is merged into a new one, and a full OSD still takes truncations.
+            let has_room = !shard.is_shared(at) && !is_packed(shard.blocks[at])
+                || self.allocator.can_spare(MERGES_MAX as u64);
+            if has_room && shard.patches_of(at).next().is_some() {
                 found = Some((shard.blocks[at], shard.crcs[at]));
             }
         }

@@ -86,6 +86,7 @@ impl<K: Kv> Store<K> {
             fetches: 0,
             merges,
             rewrite: None,
+            attempt: None,
             io: Io::default(),
             events: VecDeque::new(),
             stats: StoreStats::default(),

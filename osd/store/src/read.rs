@@ -185,7 +185,8 @@ impl<K: Kv> Store<K> {
             outstanding: 0,
             error: None,
         };
-        let is_border = |pair: &[Range<u64>]| (pair[0].end | pair[1].start) % BLOCK_U64 == 0;
+        let is_border =
+            |pair: &[Range<u64>]| (pair[0].end | pair[1].start).is_multiple_of(BLOCK_U64);
         assert!(ranges.windows(2).all(is_border), "only the ends of a read are partial blocks");
 
         read.pieces.reserve(read.length.div_ceil(BLOCK) + 1);

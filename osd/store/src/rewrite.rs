@@ -53,6 +53,14 @@ pub(crate) struct Rewrite {
     algorithm: Option<Algorithm>,
 }
 
+/// The object whose windows are being tried, and how many of them have to be tried again: there was no
+/// room for them, or they were not read, or they have changed.
+#[derive(Debug)]
+pub(crate) struct Attempt {
+    subject: ObjectId,
+    open_windows: u32,
+}
+
 /// A logical block that can move, and the members of the family that map it.
 struct Move {
     block: u64,
@@ -168,6 +176,15 @@ impl<K: Kv> Store<K> {
                 |_: &mut _, _: &mut _, plan: Plan| plan.moves.iter().map(|it| it.block).collect();
             rewrite.read = self.with_plan(&rewrite, moving)?;
         }
+
+        self.rewrite = None;
+        self.attempt.take_if(|attempt| attempt.subject != *subject);
+        let attempt = self
+            .attempt
+            .get_or_insert_with(|| Attempt { subject: subject.clone(), open_windows: 0 });
+        if !rewrite.read.is_empty() || !self.allocator.can_spare(WINDOW_BLOCKS) {
+            attempt.open_windows += 1;
+        }
         if rewrite.read.is_empty() {
             return Ok(false);
         }
@@ -181,9 +198,22 @@ impl<K: Kv> Store<K> {
     /// Cancels the rewrite if the transaction may change what was read for it.
     #[inline]
     pub(crate) fn cancel_rewrite_by(&mut self, transaction: &Transaction) {
-        if !mutant!(RewriteUndoesWrite) {
-            self.rewrite.take_if(|rewrite| transaction.objects().contains(&rewrite.subject));
+        let is_touched = |attempt: &&mut Attempt| transaction.objects().contains(&attempt.subject);
+        if let Some(attempt) = self.attempt.as_mut().filter(is_touched) {
+            attempt.open_windows = attempt.open_windows.saturating_add(1);
+            self.rewrite.take_if(|_| !mutant!(RewriteUndoesWrite));
         }
+    }
+
+    /// The window that was read has moved, or would gain nothing from that.
+    fn close_window(&mut self) {
+        self.attempt.as_mut().expect("a rewrite is part of an attempt").open_windows -= 1;
+    }
+
+    /// Ends the attempt on an object, and returns whether no window has to be tried again.
+    fn end_attempt(&mut self, subject: &ObjectId) -> bool {
+        self.rewrite = None;
+        self.attempt.take().is_none_or(|it| it.subject != *subject || it.open_windows == 0)
     }
 
     /// Writes what was read to one run. Returns the number of blocks that have moved.
@@ -215,6 +245,7 @@ impl<K: Kv> Store<K> {
             let is_smaller = layout.blocks() <= plan.freed - plan.freed.div_ceil(8);
             let is_better = plan.is_less_scattered && layout.blocks() <= plan.freed;
             if !is_smaller && !is_better && rewrite.needs_gain {
+                store.close_window();
                 return Ok(0);
             }
             let first = match rewrite.subject.snap.is_head() {
@@ -222,6 +253,7 @@ impl<K: Kv> Store<K> {
                 false => store.allocator.run_for_clone(layout.blocks()),
             };
             let Some(first) = first else { return Ok(0) };
+            store.close_window();
 
             if store.overlay.top().record_bytes() > store.record_bytes_max() {
                 store.overlay.push_layer();

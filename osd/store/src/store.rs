@@ -30,7 +30,7 @@ use crate::journal::ring::Ring;
 use crate::merge::Merges;
 use crate::omap_usage::OmapUsage;
 use crate::read::Reads;
-use crate::rewrite::Rewrite;
+use crate::rewrite::{Attempt, Rewrite};
 use crate::space::Keeper;
 use crate::{DiskSync, Kv, StoreError, StoreEvent, StoreStats, Superblock};
 use bytes::Bytes;
@@ -185,6 +185,7 @@ pub struct Store<K> {
     pub(crate) fetches: usize,
     pub(crate) merges: Merges,
     pub(crate) rewrite: Option<Rewrite>,
+    pub(crate) attempt: Option<Attempt>,
     pub(crate) io: Io,
     pub(crate) events: VecDeque<StoreEvent>,
     pub(crate) stats: StoreStats,

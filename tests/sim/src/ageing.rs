@@ -24,7 +24,7 @@ use crate::trace::Trace;
 use figures::Year;
 use guest::Guest;
 use nacre_admin::osd_daemon::background::{Background, Defragment, FullStatus};
-use nacre_admin::{config, crush, osd, pg, upgrade};
+use nacre_admin::{config, crush, osd, pg, pool, upgrade};
 use nacre_store::ObjectStore as _;
 use nacre_types::{Epoch, Feature, Level, OsdId};
 use std::rc::Rc;
@@ -32,10 +32,11 @@ use std::time::Duration;
 use tenants::Tenants;
 
 const OSDS: usize = 3;
+const IMAGES: &str = "rbd";
 const HALF_DAY_MS: u64 = 12 * 3_600_000;
 /// A night's work must end within this.
 const NIGHT: Duration = Duration::from_secs(8 * 3600);
-/// How long the guest is measured on idle disks, and at least beside other work.
+/// How long the guest is measured on idle disks.
 const SAMPLE_TIME: Duration = Duration::from_secs(30);
 
 /// The size of a drill.
@@ -109,6 +110,9 @@ impl Drill {
         let mut cluster = SimCluster::new(options, Trace::new(print));
         start(&mut cluster)?;
 
+        // The images have a pool with the default number of PGs, because writes wait within one.
+        let images = pool::Create { pool: IMAGES.into(), pg_num: Some(32), ..Default::default() };
+        ask(&mut cluster, images)?;
         let ids = (0..OSDS as u32).map(|osd| OsdId(osd).into()).collect();
         ask(&mut cluster, crush::SetDeviceClass { class: "hdd".into(), ids })?;
 
@@ -117,7 +121,7 @@ impl Drill {
         ask(&mut cluster, config::Set { who, name, value: "none".to_owned().into() })?;
         ask(&mut cluster, osd::Set { key: "nodeep-scrub".into() })?;
         let tenants = Tenants::open(&mut cluster, shape)?;
-        let guest = Guest::start(&mut cluster);
+        let guest = Guest::start(&mut cluster, IMAGES);
         Ok(Drill { cluster, shape, tenants, guest, night: 0, last_power_cut: Epoch::ZERO })
     }
 
@@ -156,7 +160,7 @@ impl Drill {
         self.work_for_a_day()?;
 
         self.set_hard_disks(true)?;
-        year.idle.extend(self.beside_guest(|drill| Ok(drill.cluster.run_for(SAMPLE_TIME)))?.0);
+        year.idle.extend(self.beside_guest(Drill::rest)?.0);
         self.take_counts();
 
         let (latencies, took) = self.beside_guest(Drill::remove_snapshots)?;
@@ -182,6 +186,11 @@ impl Drill {
         year.fragmented_permille +=
             self.each_osd(|node| node.osd().store().fragmented_permille()).sum::<u32>();
         year.months += 1;
+        Ok(())
+    }
+
+    fn rest(&mut self) -> Result<(), String> {
+        self.cluster.run_for(SAMPLE_TIME);
         Ok(())
     }
 
@@ -257,6 +266,7 @@ impl Drill {
         work: impl FnOnce(&mut Drill) -> Result<(), String>,
     ) -> Result<(Vec<Duration>, Duration), String> {
         let began = self.cluster.world.now;
+        self.cluster.world.trace.note(began, format_args!("the guest is measured"));
         self.guest.resume();
         work(self)?;
         Ok((self.guest.pause()?, self.cluster.world.now.since(began)))
@@ -293,7 +303,7 @@ impl Drill {
 
     fn each_osd<T>(&mut self, look: impl Fn(&mut OsdNode) -> T) -> impl Iterator<Item = T> {
         let osds = self.cluster.world.nodes.range_mut(NodeId::Osd(0)..=NodeId::Osd(OSDS));
-        osds.filter_map(|(_, slot)| slot.node.osd()).map(move |node| look(node))
+        osds.filter_map(|(_, slot)| slot.node.osd()).map(look)
     }
 
     /// Of all OSDs together, since the last call.

@@ -182,7 +182,7 @@ fn compression_applies_to_a_replicated_data_pool_and_is_named_elsewhere() {
     }
     let store = "{gateway: {port: 80}, metadataPool: {compressionMode: force},
         dataPool: {compressionMode: force}}";
-    assert!(!ignored(Kind::ObjectStore, store).contains("dataPool"));
+    assert!(!ignored(Kind::ObjectStore, store).contains("spec.dataPool"));
 
     let rook = "parameters: {compression_mode: force, compression_algorithm: zlib} => lz4 or zstd";
     assert_refused(Api::Rook, Kind::BlockPool, rook);

@@ -15,6 +15,7 @@
 
 mod hours;
 
+pub use crate::token::Task;
 pub(crate) use hours::{Hours, Restriction};
 
 use crate::pg::fetching::Fetching;
@@ -34,15 +35,6 @@ const UNIT_TIME_MAX: Duration = Duration::from_secs(5);
 const REST_MAX: Duration = Duration::from_secs(5);
 /// How often deferred work asks again, because it may have become urgent.
 const DEFERRAL: Duration = Duration::from_secs(1);
-
-/// A kind of work that the budget admits.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Task {
-    Trim,
-    Removal,
-    Scrub,
-    Rewrite,
-}
 
 impl Task {
     fn frees_space(self) -> bool {

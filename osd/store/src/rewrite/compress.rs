@@ -66,7 +66,11 @@ impl<K: Kv> Store<K> {
     ) -> Result<(), StoreError> {
         let is_marked =
             self.with_onode(head, true, |it| it.compression == algorithm as u32 || it.blocks < 2)?;
-        if is_marked || self.failed || self.allowed(Some(algorithm)).is_none() {
+        if !self.end_attempt(head)
+            || is_marked
+            || self.failed
+            || self.allowed(Some(algorithm)).is_none()
+        {
             return Ok(());
         }
         if self.overlay.top().record_bytes() > self.record_bytes_max() {

@@ -69,10 +69,14 @@ impl Cache {
     }
 }
 
-/// Rows of one kind and number lie together, and take one seek.
-fn place_of(missing: &Missing) -> &[u8] {
+/// Rows of one kind and number lie together, and take one seek. So do the counts of 16 neighbouring
+/// chunks, which take about one block of a real index.
+fn place_of(missing: &Missing) -> Vec<u8> {
     let (Missing::Key(key) | Missing::Range { first: key, .. }) = missing;
-    &key[..key.len().min(keys::HEAD_BYTES)]
+    match keys::parse_number(key).filter(|_| key.starts_with(keys::REFERENCES.0)) {
+        Some(chunk) => keys::references(chunk / 16),
+        None => key[..key.len().min(keys::HEAD_BYTES)].to_vec(),
+    }
 }
 
 #[doc(hidden)]
@@ -107,7 +111,7 @@ impl SimKv {
     pub fn advance_fetch(&self) {
         let mut cache = self.cache();
         let Some((token, mut rows)) = cache.fetches.pop_front() else { return };
-        let place = rows.first().map(|first| place_of(first).to_vec()).unwrap_or_default();
+        let place = rows.first().map(place_of).unwrap_or_default();
         rows.extract_if(.., |it| place_of(it) == place).for_each(|it| cache.add_fetched(it));
         match rows.is_empty() {
             true => cache.ended.push_back(token),

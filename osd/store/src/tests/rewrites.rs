@@ -118,6 +118,23 @@ fn blocks_that_another_object_maps_stay() {
 }
 
 #[test]
+fn an_object_counts_as_compressed_only_if_no_window_was_left() {
+    let (mut host, head) = (Host::newest(6, capacity(), crate::StoreConfig::default()), object(0));
+    host.algorithm = Some(Algorithm::Lz4);
+    change(&mut host, |t, rng| t.write(&head, 0, random_data(rng, 0, 200_000)));
+    let is_due = |host: &mut Host| {
+        host.store().mark_compressed(&head, Algorithm::Lz4).unwrap();
+        host.store().find_scattered(&head, 0, Some(Algorithm::Lz4)).unwrap().is_some()
+    };
+
+    // The read is never used, as after an error.
+    host.read_for_rewrite(&head, 0..200_000).unwrap().unwrap();
+    assert!(is_due(&mut host));
+    assert_eq!(rewrite_all(&mut host, &head), 0);
+    assert!(!is_due(&mut host));
+}
+
+#[test]
 fn a_nearly_full_store_keeps_its_room_for_clients() {
     let (mut host, head) = aged(4);
     let usage = host.store().usage();

@@ -47,7 +47,7 @@ fn golden_bytes_of_a_frame() {
         "04000000",         // body_len
         "00000000",         // payload_len
         "00000000",         // crc_count
-        "03000000",         // flags: the level
+        "04000000",         // flags: the level
         "ffffffffffffffff", // no PG
         "0300000000000000", // epoch
         "0000000000000000", // client

@@ -2,7 +2,6 @@
 
 use crate::cluster::SimCluster;
 use crate::network::NodeId;
-use crate::run::POOL;
 use nacre_client::image::{CreateOptions, OpenOptions};
 use nacre_client::{Cluster, OpError};
 use nacre_types::{BLOCK_U64, Rng};
@@ -26,11 +25,11 @@ pub(super) struct Guest(Rc<RefCell<State>>);
 
 impl Guest {
     /// It fills its image, and then pauses.
-    pub fn start(cluster: &mut SimCluster) -> Guest {
+    pub fn start(cluster: &mut SimCluster, pool: &'static str) -> Guest {
         let (state, rng) = (Rc::<RefCell<State>>::default(), cluster.world.rng.fork());
         let shared = state.clone();
         cluster.as_client(NodeId::Client(0), async move |handle| {
-            if let Err(error) = work(handle, rng, &shared).await {
+            if let Err(error) = work(handle, pool, rng, &shared).await {
                 shared.borrow_mut().failure = Some(error.to_string());
             }
         });
@@ -53,8 +52,13 @@ impl Guest {
     }
 }
 
-async fn work(handle: Cluster, mut rng: Rng, state: &RefCell<State>) -> Result<(), OpError> {
-    let pool = handle.pool(POOL).await?;
+async fn work(
+    handle: Cluster,
+    pool: &str,
+    mut rng: Rng,
+    state: &RefCell<State>,
+) -> Result<(), OpError> {
+    let pool = handle.pool(pool).await?;
     pool.create_image("guest", OPTIONS).await?;
     let image = pool.open_image("guest", OpenOptions::default()).await?;
     image.write(0, vec![1; OPTIONS.size as usize]).await?;

@@ -94,7 +94,7 @@ pub fn resume_after_power_cut(print: bool) -> Result<(), String> {
 pub fn beside_writes(print: bool) -> Result<(), String> {
     for round in 1..=4 {
         let mut cluster = cluster(print)?;
-        let guest = Guest::start(&mut cluster);
+        let guest = Guest::start(&mut cluster, POOL);
         cluster.run_for(Duration::from_secs(5 + round));
         guest.resume();
         slow_down(&mut cluster, 1000);

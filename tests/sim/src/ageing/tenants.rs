@@ -1,7 +1,7 @@
 //! The image, the files and the bucket that age, and a model of what each of them and each snapshot
 //! must contain.
 
-use super::{NIGHT, Shape};
+use super::{IMAGES, NIGHT, Shape};
 use crate::checkers::index::Condition;
 use crate::cluster::SimCluster;
 use crate::run::{POOL, admin};
@@ -100,10 +100,11 @@ impl Tenants {
     }
 
     async fn create(handle: &Cluster, shape: Shape, rng: Rng) -> Result<Tenants, String> {
-        let pool = handle.pool(POOL).await.map_err(text)?.with_timeout(None);
+        let pool = handle.pool(IMAGES).await.map_err(text)?.with_timeout(None);
         let options = CreateOptions { size: shape.image_bytes, order: 22 };
         pool.create_image(IMAGE, options).await.map_err(text)?;
-        let store = Store::open(pool.clone().with_namespace(NAMESPACE)).await.map_err(text)?;
+        let objects = handle.pool(POOL).await.map_err(text)?.with_timeout(None);
+        let store = Store::open(objects.with_namespace(NAMESPACE)).await.map_err(text)?;
 
         let blocks = vec![0; (shape.image_bytes / BLOCK_U64) as usize];
         Ok(Tenants {

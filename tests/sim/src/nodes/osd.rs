@@ -316,13 +316,15 @@ impl OsdNode {
     }
 
     /// Gives the index's work of one step to the head. The process stands still while it waits for rows.
-    fn charge_index(&mut self, now: Instant, out: &mut Vec<Output>) {
+    fn charge_index(&mut self, now: Instant, cause: &str, out: &mut Vec<Output>) {
         let Some(head) = &mut self.head else { return };
         let keys = self.kv.take_waits();
         if let waits @ 1.. = keys.len() {
             let kinds =
                 String::from_iter(keys.iter().flat_map(|key| key.first()).map(|&it| it as char));
-            out.push(Output::Log(format!("waits for index rows of the kinds {kinds}")));
+            out.push(Output::Log(format!(
+                "waits after {cause} for index rows of the kinds {kinds}"
+            )));
 
             let turn = head.serve_index(now, waits, 0).since(now);
             self.counts.longest_turn = self.counts.longest_turn.max(SEEK * waits as u32);
@@ -388,6 +390,12 @@ impl OsdNode {
         if event == OsdEvent::Gathered {
             self.gathered_at = None;
         }
+        let cause = match &event {
+            OsdEvent::Received { packet, .. } => packet.message.name(),
+            OsdEvent::Disk(_) => "a disk request",
+            OsdEvent::Tick { .. } => "a tick",
+            _ => "another event",
+        };
         let mut outbox = std::mem::take(&mut self.outbox);
         self.osd.step(now, event, &mut outbox);
         for effect in outbox.drain() {
@@ -420,7 +428,7 @@ impl OsdNode {
             }
         }
         self.outbox = outbox;
-        self.charge_index(now, out);
+        self.charge_index(now, cause, out);
         let is_busy = !self.disk.is_idle() || !self.lied.is_empty();
         if self.disk_at.is_none() && is_busy && self.head.is_none() {
             self.disk_at = Some(now + self.delay());
