@@ -16,8 +16,11 @@ pub fn find(name: &str) -> Option<&'static Metric> {
 }
 
 macro_rules! metrics {
-    ($($source:ident {$($name:ident $kind:ident [$($label:ident)*] $help:literal;)*})*) => {
+    ($($source:ident {
+        $($(#[$attribute:meta])* $name:ident $kind:ident [$($label:ident)*] $help:literal;)*
+    })*) => {
         $($(#[doc = $help]
+        $(#[$attribute])*
         pub const $name: &Metric = &Metric {
             name: stringify!($name),
             kind: Kind::$kind,
@@ -67,6 +70,7 @@ metrics! {
         nacre_job_failed Gauge [kind name] "1 if the job's last run failed";
         nacre_osd_used_ratio Gauge [ceph_daemon]
             "Usage of the data device or of the index, whichever is fuller";
+        #[doc(hidden)]
         nacre_osd_fragmentation_ratio Gauge [ceph_daemon]
             "Part of the free space that lies in runs of less than 1 MiB";
         nacre_osd_commit_latency_seconds Gauge [ceph_daemon]
@@ -100,6 +104,7 @@ metrics! {
         nacre_pool_coded_bytes Gauge [pool_id]
             "The part of ceph_pool_stored that is erasure-coded. The rest is replicated";
         nacre_pool_shard_bytes Gauge [pool_id] "The part of ceph_pool_stored_raw that is shards";
+        #[doc(hidden)]
         nacre_pool_compression_saved_bytes Gauge [pool_id]
             "Bytes that compression saves, before replication";
         nacre_pool_full Gauge [pool_id] "1 if the pool has reached its quota";

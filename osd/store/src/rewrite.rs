@@ -18,6 +18,7 @@ use crate::apply::{Change, shard_count};
 use crate::index::cache::Object;
 use crate::index::keys::ShardKey;
 use crate::index::onode::Onode;
+use crate::index::references::{CHUNK_BLOCKS, References};
 use crate::index::shard::SHARD_BLOCKS;
 use crate::packed::{Algorithm, Unit, disk_blocks, is_packed};
 use crate::store::Store;
@@ -281,7 +282,15 @@ impl<K: Kv> Store<K> {
         moves: &[Move],
         addresses: &[u64],
     ) -> Result<(), StoreError> {
+        // A chunk that lies within the new run was free, so it has no counts that could be read.
         let mut change = Change::default();
+        if moves.iter().any(|one| one.shards > 1) || addresses.iter().copied().any(is_packed) {
+            let first = disk_blocks(addresses[0]).start;
+            let end = disk_blocks(addresses[addresses.len() - 1]).end;
+            let chunks = first.div_ceil(CHUNK_BLOCKS)..end / CHUNK_BLOCKS;
+            change.references.extend(chunks.map(|chunk| (chunk, References::new())));
+        }
+
         for (one, &to) in moves.iter().zip(addresses) {
             let (index, at) = locate(one.block);
             // Only here does a shared shard change, in the cached copy of each of its users.

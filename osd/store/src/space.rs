@@ -31,7 +31,7 @@ use crate::omap_usage::OmapUsage;
 use crate::store::Store;
 use crate::{Kv, Superblock};
 use nacre_types::checksum::BLOCK_U64;
-use nacre_types::{Feature, ObjectId, mutant, reached};
+use nacre_types::{Feature, ObjectId, buggify, mutant, reached};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -179,6 +179,8 @@ impl<K: Kv> Store<K> {
         let bytes_max = (self.record_bytes_max() / 64) as usize;
         let log_max = (self.config.settled_bytes_max / 64)
             .max(LOG_BYTES_PER_SEGMENT * self.keeper.changed.len());
+        let (bytes_max, log_max) =
+            if buggify("store: one lap after another") { (0, 0) } else { (bytes_max, log_max) };
         self.keeper.stage = match self.keeper.stage {
             Stage::Unstored => self.begin_conversion(),
             Stage::Sums { slice } => self.write_sums(slice, bytes_max),

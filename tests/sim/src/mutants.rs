@@ -220,6 +220,7 @@ fn options(bug: Mutant, seed: u64) -> Options {
         // Only then can the power go between two transactions of one split.
         SplitParentFirst => nth_seed_arming("store: short record", seed),
         RewriteUndoesWrite | RewriteMissesUser => nth_seed_arming("store: needless rewrites", seed),
+        SpaceLogCutEarly => nth_seed_arming("store: one lap after another", seed),
         SpillUnclaimed => nth_seed_arming("osd: spilled index", seed),
         _ => seed,
     };
@@ -413,9 +414,16 @@ fn options(bug: Mutant, seed: u64) -> Options {
             ..busy
         },
         CloneNotMade | TrimTakesClone | CloneUncounted | SharedShardChanged
-        | ShardUserUncounted | SpaceLogCutEarly => {
-            Options { faults: faults("crash"), images: true, ..busy }
-        }
+        | ShardUserUncounted => Options { faults: faults("crash"), images: true, ..busy },
+        // On a small disk, a lap has several segments, and writes return to those that it has passed.
+        SpaceLogCutEarly => Options {
+            faults: faults("crash,buggify"),
+            images: true,
+            unit: 40_960,
+            fault_interval: Duration::from_millis(700),
+            disk_bytes: 20 << 20,
+            ..busy
+        },
         SpillUnclaimed => Options { faults: faults("crash,buggify"), images: true, ..busy },
         // A write has to come while the rewrite waits for the disk.
         RewriteUndoesWrite => Options {

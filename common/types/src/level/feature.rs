@@ -7,12 +7,12 @@
 use super::Level;
 
 macro_rules! features {
-    ($($level:literal $name:ident $description:literal)*) => {
+    ($($(#[$attribute:meta])* $level:literal $name:ident $description:literal)*) => {
         /// Something that needs a level, because earlier releases would get it wrong.
         #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
         #[non_exhaustive]
         pub enum Feature {
-            $(#[doc = $description] $name,)*
+            $(#[doc = $description] $(#[$attribute])* $name,)*
         }
 
         impl Feature {
@@ -95,10 +95,15 @@ features! {
     3 S3Teams "S3 users, roles, single sign-on, notifications and websites"
     3 ReplicaReads "Reading from the nearest replica"
     3 SubvolumeWriteBehind "Write-behind mounts of subvolumes"
+    #[doc(hidden)]
     4 SharedShards "Snapshots that take index space only for what has changed"
+    #[doc(hidden)]
     4 StoredFreeSpace "OSDs that start without reading their whole index"
+    #[doc(hidden)]
     4 IndexSpill "An index that grows into the data area"
+    #[doc(hidden)]
     4 ResumableScrub "Scrubs that go on after a restart, and read while clients write"
+    #[doc(hidden)]
     4 Compression "Compression, and reports of fragmentation"
 }
 

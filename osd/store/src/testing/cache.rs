@@ -79,35 +79,40 @@ fn place_of(missing: &Missing) -> Vec<u8> {
     }
 }
 
-#[doc(hidden)]
 impl SimKv {
     /// Forgets what is in memory, as on a hard disk with a large index.
+    #[doc(hidden)]
     pub fn make_cold(&self) {
         self.make_cold_with(RANGES_MAX);
     }
 
     /// The same, with room for so many ranges.
+    #[doc(hidden)]
     pub fn make_cold_with(&self, ranges_max: usize) {
         let mut cache = self.cache();
         (cache.is_modelled, cache.ranges, cache.ranges_max) = (true, BTreeMap::new(), ranges_max);
     }
 
     /// For a new process, which has no fetches and has everything in memory until `make_cold`.
+    #[doc(hidden)]
     pub fn reset_cache(&self) {
         *self.cache() = Cache::default();
     }
 
+    #[doc(hidden)]
     pub fn is_fetching(&self) -> bool {
         !self.cache().fetches.is_empty()
     }
 
     /// Has everything in memory again. Fetches that are under way end as usual.
+    #[doc(hidden)]
     pub fn make_warm(&self) {
         self.cache().ranges = [(Vec::new(), vec![0xff; 2])].into();
     }
 
     /// Reads what one seek brings for the fetch whose turn it is. If that ends the fetch, the store learns
     /// of it at its next step.
+    #[doc(hidden)]
     pub fn advance_fetch(&self) {
         let mut cache = self.cache();
         let Some((token, mut rows)) = cache.fetches.pop_front() else { return };
@@ -120,6 +125,7 @@ impl SimKv {
     }
 
     /// Ends the oldest fetch at once.
+    #[doc(hidden)]
     pub fn complete_fetch(&self) {
         let mut cache = self.cache();
         let Some((token, rows)) = cache.fetches.pop_front() else { return };
@@ -128,6 +134,7 @@ impl SimKv {
     }
 
     /// The keys for which a caller has had to wait since the last call.
+    #[doc(hidden)]
     pub fn take_waits(&self) -> Vec<Vec<u8>> {
         std::mem::take(&mut self.cache().waits)
     }

@@ -121,7 +121,9 @@ fn blocks_that_another_object_maps_stay() {
 fn an_object_counts_as_compressed_only_if_no_window_was_left() {
     let (mut host, head) = (Host::newest(6, capacity(), crate::StoreConfig::default()), object(0));
     host.algorithm = Some(Algorithm::Lz4);
-    change(&mut host, |t, rng| t.write(&head, 0, random_data(rng, 0, 200_000)));
+    let mut noise = vec![0; 200_000];
+    host.rng.fill(&mut noise);
+    change(&mut host, |t, _| t.write(&head, 0, Data::checksummed(0, noise.into())));
     let is_due = |host: &mut Host| {
         host.store().mark_compressed(&head, Algorithm::Lz4).unwrap();
         host.store().find_scattered(&head, 0, Some(Algorithm::Lz4)).unwrap().is_some()

@@ -136,7 +136,7 @@ impl OsdNode {
         if is_cold {
             // On a large disk, most objects are not in these caches either.
             let config = &mut store_config;
-            (config.cache_objects, config.cache_shards, config.cache_references) = (16, 128, 32);
+            (config.cache_objects, config.cache_shards, config.cache_references) = (32, 512, 256);
         }
         parts.kv.reset_cache();
         let store = match Store::mount(&mut parts.disk, parts.kv.clone(), store_config) {
