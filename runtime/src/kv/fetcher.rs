@@ -6,7 +6,7 @@
 use super::handle::Handle;
 use bytes::Bytes;
 use nacre_store::{Fetch, Missing};
-use rocksdb::{DB, ReadOptions, ReadTier};
+use rocksdb::{DB, PerfContext, PerfMetric, ReadOptions, ReadTier};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
@@ -46,9 +46,11 @@ impl Fetches {
     }
 
     fn timed<T>(&self, read: impl FnOnce() -> T) -> T {
-        let began = Instant::now();
+        let (began, blocks_before) = (Instant::now(), blocks_read());
         let result = read();
-        if began.elapsed() > SLOW_READ {
+
+        // A read from memory also takes long if the thread is preempted, as it is on a busy host.
+        if began.elapsed() > SLOW_READ && blocks_read() != blocks_before {
             self.state().last_slow_read = Some(began);
             self.is_slow.store(true, Relaxed);
         }
@@ -88,6 +90,12 @@ impl Fetches {
         }
         cursor.status()
     }
+}
+
+/// The blocks that RocksDB has read from its files for this thread.
+fn blocks_read() -> u64 {
+    thread_local!(static COUNTERS: PerfContext = PerfContext::default());
+    COUNTERS.with(|counters| counters.metric(PerfMetric::BlockReadCount))
 }
 
 fn up_to(end: &[u8]) -> ReadOptions {
@@ -194,19 +202,41 @@ impl Drop for Fetcher {
 
 #[cfg(test)]
 mod tests {
+    use super::{Fetches, Relaxed, SLOW_READ};
     use crate::kv::{KvConfig, RocksKv};
     use nacre_store::{Kv as _, KvOp, Missing};
 
-    #[test]
-    fn rows_on_the_disk_are_missed_until_they_are_fetched() {
+    fn key(n: u32) -> Vec<u8> {
+        n.to_be_bytes().to_vec()
+    }
+
+    /// An index that has all its rows in files, and none in memory.
+    fn cold_index() -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
-        let key = |n: u32| n.to_be_bytes().to_vec();
         let (mut kv, _) = RocksKv::create(dir.path(), &KvConfig::default()).unwrap();
         let rows = (0..9000).map(|n| KvOp::Put { key: key(n), value: vec![n as u8; 200].into() });
         kv.write(rows.collect()).unwrap();
         kv.flush_sync().unwrap();
-        drop(kv);
+        dir
+    }
 
+    #[test]
+    fn a_long_read_counts_as_slow_only_if_it_has_read_a_file() {
+        let dir = cold_index();
+        let (kv, _flushes) = RocksKv::open(dir.path(), &KvConfig::default()).unwrap();
+        let makes_slow = |n| {
+            let fetches = Fetches::default();
+            fetches.timed(|| (kv.get(&key(n)).unwrap(), std::thread::sleep(SLOW_READ * 2)));
+            fetches.is_slow.load(Relaxed)
+        };
+
+        // The second row is in the block that the first has brought into the cache.
+        assert_eq!([makes_slow(0), makes_slow(1), makes_slow(8000)], [true, false, true]);
+    }
+
+    #[test]
+    fn rows_on_the_disk_are_missed_until_they_are_fetched() {
+        let dir = cold_index();
         let (kv, flushes) = RocksKv::open(dir.path(), &KvConfig::default()).unwrap();
         let cache = kv.fetcher().unwrap();
         let scan = || {
