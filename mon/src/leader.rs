@@ -246,7 +246,9 @@ impl Leader {
     /// Whether `next_batch` would write one.
     pub fn batch_is_due(&self, now: Instant) -> bool {
         let due = self.batch_at.is_some_and(|at| at <= now) && !self.queue.is_empty();
-        let due = due || self.memory.witnesses.has_suspects();
+        let witnesses = &self.memory.witnesses;
+        let due =
+            due || witnesses.has_suspects() || witnesses.marks_due.is_some_and(|at| at <= now);
         self.finished.is_some() || (self.in_flight.is_none() && (due || self.next_upkeep <= now))
     }
 
@@ -302,6 +304,7 @@ impl Leader {
             return self.finish_job(state, context);
         }
         let mut upkeep = self.next_upkeep <= context.now;
+        let has_hurried_marks = self.memory.witnesses.marks_due.take().is_some();
         let mut draft = Draft::new(state, context.wall_ms);
         let mut flight = InFlight {
             base: state.version,
@@ -351,7 +354,7 @@ impl Leader {
             self.next_upkeep = context.now + Duration::from_millis(500);
             upkeep::look_after(&mut draft, &mut self.memory, context);
         }
-        if upkeep || draft.changes_osdmap() {
+        if upkeep || has_hurried_marks || draft.changes_osdmap() {
             witnesses::record_marks(&mut draft, &mut self.memory, context.now);
         }
         if self.next_mute_review <= context.now {

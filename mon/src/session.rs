@@ -192,6 +192,14 @@ impl Sessions {
         }
     }
 
+    /// Whether an OSD's last notice had an older mark of it than the state has.
+    pub fn lack_own_marks(&self, service: &Service) -> bool {
+        self.subscribers.values().any(|it| match (&it.entity, &it.notice) {
+            (&EntityName::Osd(osd), Some(notice)) => notice.mark != service.mark(osd),
+            _ => false,
+        })
+    }
+
     /// Sends the notices that have changed without a new map.
     pub fn notify_all(&mut self, service: &Service, send: &mut impl FnMut(SessionId, Packet)) {
         for (&session, subscriber) in &mut self.subscribers {

@@ -26,6 +26,8 @@ use std::time::Duration;
 
 /// How long a restarted quorum waits for the remaining daemons once it has heard one OSD.
 const STRAGGLER_WAIT: Duration = Duration::from_secs(10);
+/// How long a hurried mark waits for those of other OSDs, which then share its Raft entry.
+const HURRIED_MARK_WAIT: Duration = Duration::from_millis(30);
 /// Further clients prove nothing more.
 const CLIENT_WITNESSES_MAX: usize = 100;
 
@@ -41,6 +43,8 @@ pub(crate) struct Witnesses {
     suspects: BTreeMap<EntityName, Report>,
     /// The marks that have been reported, and wait for a batch.
     marks: BTreeMap<OsdId, Mark>,
+    /// When a batch is due for them, if one of them should not wait for the next upkeep.
+    pub(super) marks_due: Option<Instant>,
     /// When each daemon last showed another history.
     last_shown: BTreeMap<EntityName, Instant>,
     /// The OSD whose history an operator has chosen.
@@ -50,6 +54,13 @@ pub(crate) struct Witnesses {
 impl Witnesses {
     pub fn has_suspects(&self) -> bool {
         !self.suspects.is_empty()
+    }
+
+    /// Has the OSD's new mark recorded soon, if it has reported one.
+    pub fn hurry_mark(&mut self, now: Instant, osd: OsdId) {
+        if self.marks.contains_key(&osd) {
+            self.marks_due.get_or_insert(now + HURRIED_MARK_WAIT);
+        }
     }
 
     /// Whether a witness is still heard.

@@ -4,12 +4,19 @@ use super::{LEADERLESS_MAX, Mon, Out};
 use crate::event::MonEffect;
 use nacre_extension::{Extensions, RelayedReport};
 use nacre_history::{Report, Verdict};
+use nacre_maps::OsdMap;
 use nacre_types::{EntityName, Feature, Instant};
 use nacre_wire::{Address, Message};
 use std::time::Duration;
 
 /// Subscribers get a new anchor this often, and a millisecond later for each of them.
 const NOTICE_PERIOD: Duration = Duration::from_millis(400);
+/// The same while an OSD that may be deleting shards has not been told of its new mark.
+const HURRIED_NOTICE_PERIOD: Duration = Duration::from_millis(50);
+
+fn has_coded_pool(map: &OsdMap) -> bool {
+    map.pools().any(|(_, pool)| pool.shard_pool().is_some())
+}
 
 impl Mon {
     /// The verified report among a packet's extensions.
@@ -51,7 +58,18 @@ impl Mon {
                     .insert(osd, extensions.get().cloned().unwrap_or_default());
             }
         }
-        report.is_none_or(|report| witnesses.hear(now, &self.service, sender, report))
+        let counts = report.is_none_or(|report| witnesses.hear(now, &self.service, sender, report));
+
+        // A coded pool's old shards are deleted only after new marks, and a full disk waits for that.
+        let map = &self.service.osdmap;
+        if let (&EntityName::Osd(osd), Message::OsdStats(stats)) = (sender, message)
+            && stats.used_bytes / u64::from(map.ratios().nearfull_permille.max(1))
+                >= stats.total_bytes / 1000
+            && has_coded_pool(map)
+        {
+            witnesses.hurry_mark(now, osd);
+        }
+        counts
     }
 
     /// Has the leader judge the report of a peer that gets no maps here.
@@ -113,7 +131,11 @@ impl Mon {
         }
         self.expire_choice(now);
         self.forget_silent_peers(now);
-        if now < self.next_notices || !self.service.osdmap.has(Feature::RestoredStores) {
+
+        let map = &self.service.osdmap;
+        let is_hurried = has_coded_pool(map) && self.sessions.lack_own_marks(&self.service);
+        let early = if is_hurried { NOTICE_PERIOD - HURRIED_NOTICE_PERIOD } else { Duration::ZERO };
+        if now + early < self.next_notices || !map.has(Feature::RestoredStores) {
             return;
         }
         self.next_notices =

@@ -262,7 +262,7 @@ impl Pg {
             garbage.check_at
         } else if !has_room || !garbage.condemned.is_empty() {
             // No event tells a PG that the monitors have recorded a mark.
-            now + POLL
+            now + POLL / 2
         } else {
             return;
         };

@@ -30,6 +30,8 @@ use std::time::Duration;
 const KEY: &[u8] = b"progress";
 /// The record is written at most this often, and that much later for each OSD of the cluster.
 const WRITE_PERIOD: Duration = Duration::from_millis(500);
+/// The same while deletions of shards wait for a mark, and the disk is nearly full.
+const HURRIED_WRITE_PERIOD: Duration = Duration::from_millis(50);
 const PERIOD_PER_OSD: Duration = Duration::from_millis(5);
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -311,7 +313,7 @@ impl<S: ObjectStore> Osd<S> {
 
         // Deletions of shards wait for a confirmed mark. It counts only once this OSD has the maps
         // that came with it, since those may say that it is no longer the primary.
-        let Core { history, auth, config, maps, shared, .. } = &mut self.core;
+        let Core { history, auth, config, maps, shared, store, .. } = &mut self.core;
         if maps.epoch() >= maps.heard_of {
             shared.marks.confirmed = history.confirmed_mark.unwrap_or(0);
         }
@@ -330,7 +332,10 @@ impl<S: ObjectStore> Osd<S> {
             let first = issues.and_then(|issues| issues.get(&EntityName::Osd(config.id)));
             history.record.first_issue = first.copied().unwrap_or(history.record.first_issue);
             let osds = maps.current().osds().count() as u32;
-            history.next_write = now + WRITE_PERIOD + PERIOD_PER_OSD * osds;
+            let is_hurried = shared.marks.confirmed < shared.marks.wanted
+                && shared.fullness.own(store.usage()) >= maps.current().ratios().nearfull_permille;
+            let period = if is_hurried { HURRIED_WRITE_PERIOD } else { WRITE_PERIOD };
+            history.next_write = now + period + PERIOD_PER_OSD * osds;
             self.core.write_record(Transaction::new(OSD_META));
         }
     }

@@ -4,7 +4,7 @@ use nacre_types::Instant;
 use std::time::Duration;
 
 /// About half the time from a job's upload to the deletion of the shards that it replaces.
-const PERIOD: Duration = Duration::from_millis(1500);
+const PERIOD: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(crate) struct Reclaim {
