@@ -200,8 +200,7 @@ impl Pg {
             }
             // A member that is away would later get a copy of the blocks for each of their users.
             let shares = recode.profile.is_none() && recode.is_shared && !recode.is_rescue;
-            if shares && rules.profile.is_none() && ctx.map.has(Feature::CodedUpkeep) && !self.clean
-            {
+            if shares && ctx.map.has(Feature::CodedUpkeep) && !self.clean {
                 return false;
             }
             // This copy may be the wrong one, and a recode would put it in place of all others.

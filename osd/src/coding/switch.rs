@@ -189,9 +189,14 @@ impl Pg {
         let packed = recode.blocks();
         let unwritten = self.unwritten(recode, read_at);
 
-        // A replica can share the blocks of another object only if it has that.
+        // A replica can share the blocks of another object only if it has that. One that misses
+        // any clone of it, even a deleted one, is not sent its write.
         let is_everywhere = |object: &ObjectId| {
-            let has = |osd: &_| self.is_whole_at(*osd, object) && self.backfill_ships(*osd, object);
+            let has = |&osd: &_| {
+                self.is_whole_at(osd, object)
+                    && self.backfill_ships(osd, object)
+                    && !self.peer_lacks(osd, object)
+            };
             self.replicas().iter().all(has)
         };
         let may_share = matches!(output, Output::Replicas(_))

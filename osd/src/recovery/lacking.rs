@@ -60,7 +60,7 @@ impl Pg {
         self.backfill_give_way(ctx, object);
     }
 
-    fn peer_lacks(&self, osd: OsdId, object: &ObjectId) -> bool {
+    pub(crate) fn peer_lacks(&self, osd: OsdId, object: &ObjectId) -> bool {
         self.peers
             .get(&osd)
             .is_some_and(|peer| peer.missing.family(family(object)).next().is_some())
