@@ -15,7 +15,7 @@
 
 mod hosts;
 
-pub(crate) use hosts::warning;
+pub(crate) use hosts::{follow_rule, warning};
 
 use crate::commands::upgrade::require_finished;
 use crate::commands::{Context, Done, Failure, pool};

@@ -427,6 +427,7 @@ pub(super) fn set(
             {
                 shards.rule = new.rule;
             }
+            erasure::follow_rule(draft, id, &mut new)?;
         }
         _ if erasure::SETTINGS.contains(&var) => erasure::set(draft, context, id, var, val)?,
         _ if compression::SETTINGS.contains(&var) => compression::set(draft, &mut new, var, val)?,

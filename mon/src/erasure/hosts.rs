@@ -62,6 +62,23 @@ pub(super) fn group(draft: &mut Draft<'_>, id: PoolId, per_host: u32) -> Result<
     Ok(())
 }
 
+/// If the shards' rule was made of the pool's, makes it again of the one that `new` has.
+pub(crate) fn follow_rule(
+    draft: &mut Draft<'_>,
+    id: PoolId,
+    new: &mut Pool,
+) -> Result<(), Failure> {
+    let Some(old) = draft.pool(id) else { return Ok(()) };
+    let Some((_, per_host @ 2..)) = grouping(draft, old).filter(|it| it.0 == old.rule) else {
+        return Ok(());
+    };
+
+    shard_pool_mut(draft, id).into_iter().for_each(|shards| shards.rule = new.rule);
+    group(draft, id, per_host)?;
+    new.options = draft.pool(id).map(|pool| pool.options.clone()).unwrap_or_default();
+    Ok(())
+}
+
 /// Why a rule that finds only so many OSDs cannot have the profile, and what would work.
 pub(super) fn shortage(profile: ErasureProfile, rule: &str, found: usize) -> String {
     let width = profile.width();

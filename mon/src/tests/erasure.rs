@@ -413,8 +413,16 @@ fn three_hosts_hold_two_shards_each_also_after_a_drain() {
     assert_eq!(hosts(&world), [0, 0, 1, 1, 2, 2]);
 
     world.ok(json!({"prefix": nacre_admin::crush::RuleCreate::WORDS, "name": "other"}));
-    world.ok(set("erasure_rule", "other"));
-    assert_eq!(hosts(&world), [0, 0, 1, 1, 2, 2]);
+    world.ok(json!({"prefix": nacre_admin::crush::RuleCreate::WORDS, "name": "third"}));
+    for (setting, rule, followed) in
+        [("rule", "third", "third"), ("erasure_rule", "other", "other"), ("rule", "third", "other")]
+    {
+        world.ok(set(setting, rule));
+        let map = map(&world);
+        let name = &map.crush().rule(map.pool(SHARDS).unwrap().rule).unwrap().name;
+        assert_eq!(nacre_admin::erasure::ungrouped_rule(name), (followed, 2));
+        assert_eq!(hosts(&world), [0, 0, 1, 1, 2, 2]);
+    }
 
     // A profile without the setting must not keep two shards on a host.
     world.ok(set("erasure", "2+1"));

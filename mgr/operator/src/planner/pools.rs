@@ -61,7 +61,8 @@ impl Planner<'_> {
             };
             return Err(failure(format!(
                 "the pool {name} needs {needed} {domains}, but there are {found}: add more, or \
-                 lower replicated.size. With erasureCoded, each chunk needs one too"
+                 lower replicated.size. With erasureCoded, that must be above codingChunks, so \
+                 lower both"
             )));
         }
         self.act(Action::SetPool(name.into(), wanted));
