@@ -154,11 +154,13 @@ impl Pg {
     ) -> Result<Vec<Plan>, StoreError> {
         let Some(sharers) = self.sharers(ctx, hash)? else { return Ok(Vec::new()) };
         let (members, pressure) = (&self.members.acting[..], self.pressure(ctx));
+        let may_share = self.may_share(ctx);
         let Some(entry) = self.coding.backlog.get_mut(hash) else { return Ok(Vec::new()) };
 
         // The plan covers everything that was written so far.
         entry.written = 0;
-        let situation = Situation { lost: &entry.lost, tried: &entry.tried, members, pressure };
+        let situation =
+            Situation { lost: &entry.lost, tried: &entry.tried, members, pressure, may_share };
         match plans(ctx.store, &ctx.map, rules, &sharers, &situation) {
             Err(StoreError::Corrupt(_)) => Ok(Vec::new()),
             planned => planned,
@@ -198,9 +200,8 @@ impl Pg {
             if self.are_deletions_stuck(ctx.now) {
                 return false;
             }
-            // A member that is away would later get a copy of the blocks for each of their users.
             let shares = recode.profile.is_none() && recode.is_shared && !recode.is_rescue;
-            if shares && ctx.map.has(Feature::CodedUpkeep) && !self.clean {
+            if shares && !self.may_share(ctx) {
                 return false;
             }
             // This copy may be the wrong one, and a recode would put it in place of all others.
@@ -215,6 +216,13 @@ impl Pg {
             _ => &[Flag::NoRecover],
         };
         !flags.iter().any(|&flag| ctx.map.flags().contains(flag))
+    }
+
+    /// Whether shared blocks may go to the replicas. A member that is away or behind would later get a
+    /// copy of them for each of their users. Below level 4, every member gets those anyway.
+    pub(super) fn may_share(&self, ctx: &PgContext<'_>) -> bool {
+        let are_all_up = || ctx.map.pg_members(self.id).iter().all(|&osd| ctx.map.is_up(osd));
+        !ctx.map.has(Feature::CodedUpkeep) || self.clean && are_all_up()
     }
 
     pub(super) fn are_deletions_stuck(&self, now: Instant) -> bool {

@@ -476,7 +476,8 @@ impl Pg {
 
             // After any other error of the store, the job plans again and reports it.
             let (members, pressure) = (&self.members.acting[..], self.pressure(ctx));
-            let situation = Situation { lost: &lost, tried: &[], members, pressure };
+            let may_share = self.may_share(ctx);
+            let situation = Situation { lost: &lost, tried: &[], members, pressure, may_share };
             let planned = match plans(ctx.store, &ctx.map, rules, &sharers, &situation) {
                 Ok(planned) if planned.is_empty() => continue,
                 Err(StoreError::Corrupt(_)) => continue,

@@ -106,6 +106,8 @@ pub(crate) struct Situation<'a> {
     pub tried: &'a [u64],
     pub members: &'a [OsdId],
     pub pressure: Pressure,
+    /// A job that writes shared blocks to the replicas could run now.
+    pub may_share: bool,
 }
 
 /// The jobs that are possible, the most important one first.

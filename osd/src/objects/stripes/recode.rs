@@ -187,14 +187,20 @@ impl Planner<'_> {
         }
         let profile = rules.usable_profile(map, may_stray);
 
-        let mut due = Candidates { map, rules, recodes: BTreeMap::new() };
-        for shared in readable {
+        let mut stripes = Vec::from_iter(readable.iter().filter(|shared| {
             let is_due =
                 !shared.stripe.has_profile(rules.profile) || pressure.is_worn(&shared.stripe);
-            if is_due && (is_regular || self.alone(shared, profile).gain_bytes() > 0) {
-                due.add_stripe(shared);
-            }
+            is_due && (is_regular || self.alone(shared, profile).gain_bytes() > 0)
+        }));
+
+        // Shared stripes that have to wait must not hold up the others by joining their job.
+        let is_unshared = |shared: &&Shared<'_>| shared.users.len() == 1;
+        if profile.is_none() && !self.situation.may_share && stripes.iter().any(is_unshared) {
+            stripes.retain(is_unshared);
         }
+
+        let mut due = Candidates { map, rules, recodes: BTreeMap::new() };
+        stripes.into_iter().for_each(|shared| due.add_stripe(shared));
         if profile.is_some() {
             due.add_objects(store, sharers, readable)?;
         }
