@@ -58,7 +58,12 @@ pub(super) fn shared_hosts(state: &Service, found: &mut Found) {
             most > 1 && up.len() - most < pool.min_size as usize
         };
         let places = (0..pool.pg_num).filter_map(|seed| map.pg(PgId::new(id, seed)));
-        let count = places.filter(|place| stops(&place.up)).count();
+        // A holder that is down has not lost its shards.
+        let holders = (0..pool.pg_num).map(|seed| map.pg_members(PgId::new(id, seed)));
+        let count = match owner {
+            Some(_) => holders.filter(|holders| stops(holders)).count(),
+            None => places.filter(|place| stops(&place.up)).count(),
+        };
         let loss = match exposed {
             0 => String::new(),
             _ => format!(", and {exposed} have all replicas on one host"),

@@ -26,8 +26,9 @@ use std::time::Duration;
 
 /// How long a restarted quorum waits for the remaining daemons once it has heard one OSD.
 const STRAGGLER_WAIT: Duration = Duration::from_secs(10);
-/// How long a hurried mark waits for those of other OSDs, which then share its Raft entry.
-const HURRIED_MARK_WAIT: Duration = Duration::from_millis(30);
+/// How long a hurried mark waits for those of other OSDs, which then share its Raft entry. Each entry
+/// shortens the time for which the history has exact hashes.
+const HURRIED_MARK_WAIT: Duration = Duration::from_millis(80);
 /// Further clients prove nothing more.
 const CLIENT_WITNESSES_MAX: usize = 100;
 
