@@ -30,8 +30,8 @@ fn losses(cluster: &Cluster, is_complete: bool) -> Result<Vec<Value>> {
     all["losses"].as_array().cloned().context("no list")
 }
 
-fn paths(losses: &[Value], kind: &str) -> BTreeSet<String> {
-    let own = losses.iter().filter(|loss| loss["kind"] == kind);
+fn paths(losses: &[Value], name: &str) -> BTreeSet<String> {
+    let own = losses.iter().filter(|loss| loss["name"] == name);
     own.filter_map(|loss| Some(loss["path"].as_str()?.trim_start_matches('/').to_owned())).collect()
 }
 
@@ -79,6 +79,13 @@ fn the_files_and_keys_that_fail_are_those_that_are_named() -> Result<()> {
         }
         mount.unmount()?;
 
+        cluster.line("fs subvolume create files source")?;
+        let mount = Mounted::subvolume(cluster, "s", "source")?;
+        (0..NAMES).try_for_each(|number| fs::write(mount.path(&format!("s{number}")), &content))?;
+        mount.unmount()?;
+        cluster.line("fs subvolume snapshot create files/source first")?;
+        cluster.line("fs subvolume snapshot clone files/source first files/clone")?;
+
         for osd in ["osd.3", "osd.4"] {
             cluster.dev("stop", osd)?;
             cluster.line(&format!("osd out {osd}"))?;
@@ -100,8 +107,13 @@ fn the_files_and_keys_that_fail_are_those_that_are_named() -> Result<()> {
             curl(&format!("/{name} -o out")).ok()?;
             fs::read(cluster.path("out")).ok()
         });
-        assert_eq!((&files, &keys), (&paths(&named, "file"), &paths(&named, "key")));
+        assert_eq!((&files, &keys), (&paths(&named, "files"), &paths(&named, "s3/photos")));
         ensure!(files.len() + keys.len() > 0, "nothing was lost");
+
+        let clone = Mounted::subvolume(cluster, "c", "clone")?;
+        let inherited = failing('s', &|name| fs::read(clone.path(name)).ok());
+        assert_eq!(inherited, paths(&named, "files/clone"));
+        ensure!(!inherited.is_empty(), "the clone has lost nothing");
 
         let scrub = cluster.command(&["fs", "scrub", "start", "files", "--json"]).output()?;
         let found = serde_json::from_slice::<Value>(&scrub.stdout)?["found"].take();
@@ -151,6 +163,44 @@ fn more_than_m_restored_hosts_end_in_an_error_that_names_the_image() -> Result<(
     cluster.line("image rm data/new --yes")?;
     wait_for("the error to end", TIMEOUT, || cluster.line("losses").map(|_| is_error().is_err()))?;
     cluster.assert_no_panic()
+}
+
+#[test]
+#[ignore = "takes a minute"]
+fn clones_and_rollbacks_are_named_while_they_use_lost_data() -> Result<()> {
+    let (_alone, cluster) = (alone(), Cluster::up(&["--size", "1G", "--osds", "6"])?);
+    cluster.line("pool create data --pg-num 1 --erasure 4+2")?;
+    cluster.wait_clean(TIMEOUT)?;
+    fs::write(cluster.path("in"), noise(1, 4 * MIB as usize))?;
+    for line in [
+        "image import in data/base",
+        "image snap create data/base@s",
+        "image clone data/base@s data/child",
+        "image clone data/base@s data/emptied",
+        "image resize data/emptied --size 0 --allow-shrink",
+        "image resize data/emptied --size 4M",
+        "image import in data/back",
+        "image snap create data/back@s",
+        "image resize data/back --size 0 --allow-shrink",
+        "image snap rollback data/back@s",
+    ] {
+        cluster.line(line)?;
+    }
+
+    for osd in holders(&cluster)? {
+        cluster.dev("stop", &osd)?;
+        cluster.line(&format!("osd out {osd}"))?;
+        cluster.line(&format!("osd lost {osd} --yes-i-really-mean-it"))?;
+    }
+    let named = losses(&cluster, true)?;
+
+    for (image, is_lost) in [("base", true), ("child", true), ("emptied", false), ("back", true)] {
+        let name = format!("data/{image}");
+        let is_named = named.iter().any(|it| it["name"] == *name && it["is_earlier"] == false);
+        let fails = cluster.line(&format!("image export {name} {image}.raw")).is_err();
+        assert_eq!((is_named, fails), (is_lost, is_lost), "{image}: {named:?}");
+    }
+    Ok(())
 }
 
 #[test]

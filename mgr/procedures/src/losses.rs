@@ -6,20 +6,24 @@
 //! ```
 //!
 //! Each kind of user takes the objects that it knows, and the rest are listed by their own names.
-//! Nobody can list a PG that is down, so images and keys are checked against its placement instead.
+//! A clone, or an image that was rolled back, also reads objects that are not its own. A trial read shows
+//! whether it does. Nobody can list a PG that is down, so images and keys are checked against its
+//! placement instead.
 
 mod buckets;
 mod files;
 mod images;
 
 use anyhow::ensure;
+use futures_util::{StreamExt as _, stream};
 use nacre_admin::osd_daemon::losses::{ListUnreadable, Unreadable};
 use nacre_admin::pg::Ls;
 use nacre_admin::text::printable;
-use nacre_client::{Cluster, Pool};
+use nacre_client::fs::subvolume;
+use nacre_client::{Cluster, ErrorCode, OpError, Pool};
 use nacre_console::{Context, output};
 use nacre_maps::OsdMap;
-use nacre_types::{ObjectId, PgId, RangeSet};
+use nacre_types::{ObjectId, PgId, RangeSet, TAG_END};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -28,6 +32,9 @@ use std::time::Duration;
 
 /// A request that meets lost data would wait for ever.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// So many images or subvolumes are tried at once, each with so many reads. A read of an unfound object
+/// takes the whole timeout.
+const TRIALS_AT_ONCE: usize = 32;
 /// The ranges that a line of text shows. JSON has all.
 const RANGES_SHOWN: usize = 8;
 
@@ -50,7 +57,7 @@ pub struct Subject {
     pub name: String,
     /// The path, the key or the object in that.
     pub path: Option<String>,
-    /// The present content is intact, and that of snapshots or older versions is not.
+    /// The loss is in snapshots or older versions. One of the present content is listed separately.
     pub is_earlier: bool,
     /// The inode of a file.
     pub ino: Option<u64>,
@@ -81,7 +88,7 @@ pub struct Losses {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
     Cluster,
-    /// It does not search buckets for long.
+    /// It does not search buckets for long, and names no clones.
     Pg(PgId),
     /// The files of the file system or subvolume with this ID.
     Tree(u32),
@@ -145,12 +152,20 @@ impl Search<'_> {
             return Ok([pg].into());
         }
 
+        let only_pool = match self.scope {
+            Scope::Tree(id) => Some(subvolume::tree(self.cluster, id).await?.data_pool),
+            _ => None,
+        };
+
         let (mut damaged, mut after) = (BTreeSet::new(), None);
         loop {
             let page = self.cluster.ask(&Ls { after, ..Ls::default() }).await?;
             for stat in page.pg_stats {
                 let (id, has) = (stat.pgid.0, |word| stat.state.split('+').any(|it| it == word));
                 let coded = self.map.coded_pg(id);
+                if only_pool.is_some_and(|pool| pool != coded.unwrap_or(id).pool.0) {
+                    continue;
+                }
                 if coded.is_none() && (!has("active") || has("stale")) {
                     self.down.insert(id);
                 } else if stat.stat_sum.num_objects_unfound > 0 || has("surveying") {
@@ -172,6 +187,9 @@ impl Search<'_> {
                 match self.cluster.ask_pg(pg, &ListUnreadable { pgid: pg.into(), after }).await {
                     Ok(page) => {
                         next = page.next;
+                        if page.is_partial && next.is_none() {
+                            self.unknown.push(format!("PG {pg} is still locating some shards"));
+                        }
                         for object in page.objects {
                             objects
                                 .entry((pg.pool, object.namespace.clone()))
@@ -238,9 +256,17 @@ impl Search<'_> {
     fn name_objects(&mut self, group: Group) {
         let name = group.path();
         for object in group.objects {
+            // Names in a namespace or with a tag are those of other users' metadata.
+            let is_plain = object.namespace.is_empty() && !object.name.contains(TAG_END);
+            let restore = is_plain.then(|| {
+                let [source, path] =
+                    [&format!("objects:{name}"), &object.name].map(|it| quoted(it));
+                format!("nacre restore REPO {source} --path {path} --output FILE")
+            });
+
             let (kind, path, is_earlier) = (Kind::Object, Some(object.name), object.is_clone);
             let subject =
-                Subject { kind, name: name.clone(), path, is_earlier, ino: None, restore: None };
+                Subject { kind, name: name.clone(), path, is_earlier, ino: None, restore };
             self.note(subject, object.ranges.unwrap_or_default(), object.may_return);
         }
     }
@@ -254,6 +280,25 @@ fn placed(object: &Unreadable, number: u64, bytes: u64) -> Vec<(u64, u64)> {
         .into_iter()
         .map(|(start, end)| (first.saturating_add(start), first.saturating_add(end)))
         .collect()
+}
+
+/// The objects for which a read of one byte fails. `read` gets the offset of the first lost one.
+async fn failing<'a>(
+    objects: impl IntoIterator<Item = &'a Unreadable>,
+    read: impl AsyncFn(&Unreadable, u64) -> Result<(), OpError>,
+) -> Result<Vec<&'a Unreadable>, OpError> {
+    let trials = stream::iter(objects).map(async |object: &'a Unreadable| {
+        let first = object.ranges.iter().flatten().next().map_or(0, |range| range.0);
+        match read(object, first).await {
+            Err(error) if [ErrorCode::Io, ErrorCode::TimedOut].contains(&error.code) => {
+                Ok(Some(object))
+            }
+            Err(error) if error.code != ErrorCode::NotFound => Err(error),
+            _ => Ok(None),
+        }
+    });
+    let results: Vec<_> = trials.buffer_unordered(TRIALS_AT_ONCE).collect().await;
+    results.into_iter().filter_map(Result::transpose).collect()
 }
 
 impl Loss {
@@ -301,10 +346,14 @@ impl Losses {
             kinds.filter_map(|all| all.iter().find_map(|it| it.subject.restore.as_ref()));
         for (at, command) in examples.enumerate() {
             if at == 0 {
-                text += "\nSnapshots and clones that share these bytes lack them too. To restore from the \
-                         backups in REPO:\n";
+                text += "\nSnapshots that share these bytes lack them too. To restore from the backups in \
+                         REPO:\n";
             }
             _ = writeln!(text, "    {}", printable(command, 8192));
+        }
+
+        if self.losses.iter().any(|loss| loss.subject.is_earlier) {
+            text += "\nBackups keep hidden snapshots, which `nacre backup release REPO` removes.\n";
         }
         text
     }

@@ -19,7 +19,8 @@ fn unreadable(object: &ObjectId, ranges: Option<Vec<(u64, u64)>>, may_return: bo
 }
 
 /// The blocks of an object that lie in data shards which are `lacking`. A shard that is only damaged
-/// counts whole, until a rescue has taken its readable blocks.
+/// counts whole, until a rescue has taken its readable blocks. If the map cannot be loaded, no block
+/// of the object can be read.
 fn lost_blocks(
     ctx: &PgContext<'_>,
     object: &ObjectId,
@@ -29,8 +30,12 @@ fn lost_blocks(
         ctx.map.osd(shard.holder()).is_some_and(|it| !it.up && OsdInfo::may_return(it))
     };
 
+    let Ok(map) = stripes::load(ctx.store, object) else {
+        return Some(unreadable(object, None, true));
+    };
+
     let (mut ranges, mut may_return) = (RangeSet::new(), true);
-    for stripe in stripes::load(ctx.store, object).ok()?.stripes {
+    for stripe in map.stripes {
         let is_lacking = |shard: &&Shard| lacking.contains(&shard.id);
         let lost = stripe.shards.iter().filter(is_lacking).filter(|it| !is_away(it)).count();
         for piece in
@@ -77,6 +82,7 @@ impl Pg {
         Ok(UnreadablePage {
             objects: objects.iter().take(PAGE_OBJECTS).filter_map(describe).collect(),
             next: objects.iter().nth(PAGE_OBJECTS - 1).map(ObjectId::key),
+            is_partial: census.is_some_and(|it| it.is_partial),
         })
     }
 }

@@ -99,7 +99,9 @@ impl Search<'_> {
             for (item, content) in versions.into_iter().zip(contents) {
                 let key = String::from_utf8_lossy(&item.name).into_owned();
                 let [source, path] = [format!("bucket:{name}"), key.clone()].map(|it| quoted(&it));
-                let restore = Some(format!("nacre restore REPO {source} --path {path}"));
+                // A restore does not replace a key that exists, as this one does.
+                let restore =
+                    Some(format!("nacre restore REPO {source} --path {path} --output FILE"));
                 let (name, path, is_earlier) = (name.into(), Some(key), !item.latest);
                 let subject =
                     Subject { kind: Kind::Key, name, path, is_earlier, ino: None, restore };

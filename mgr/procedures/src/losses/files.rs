@@ -1,41 +1,77 @@
 //! Finds the files of data objects, whose names are `INODE.GENERATION.NUMBER`. In a subvolume, they
 //! are `FAMILY.INODE.GENERATION.NUMBER 0x1e SERIES`.
 
-use super::{Group, Kind, Scope, Search, Subject, TIMEOUT, placed, quoted};
+use super::{
+    Group, Kind, Scope, Search, Subject, TIMEOUT, TRIALS_AT_ONCE, failing, placed, quoted,
+};
+use futures_util::{StreamExt as _, stream};
 use nacre_admin::fs;
 use nacre_admin::fs_clients::MdsCommand;
 use nacre_admin::fs_inspect::{Activity, TOP_INODES_MAX};
+use nacre_admin::osd_daemon::losses::Unreadable;
 use nacre_client::OpError;
 use nacre_client::fs::layout::{DATA_OBJECT_BYTES, namespace};
-use nacre_client::fs::{Subvolumes, admin};
+use nacre_client::fs::{Naming, Subvolumes, admin, subvolume};
 use nacre_types::TAG_END;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The name without a subvolume's family and series.
+fn plain(name: &str) -> Option<&str> {
+    match name.split_once(TAG_END) {
+        Some((tag, _)) => Some(tag.split_once('.')?.1),
+        None => Some(name),
+    }
+}
+
 /// The inode, and the object's number in it.
 fn parse(name: &str) -> Option<(u64, u64)> {
-    let plain = match name.split_once(TAG_END) {
-        Some((tag, _)) => tag.split_once('.')?.1,
-        None => name,
-    };
     let numbers: Option<Vec<u64>> =
-        plain.split('.').map(|it| u64::from_str_radix(it, 16).ok()).collect();
+        plain(name)?.split('.').map(|it| u64::from_str_radix(it, 16).ok()).collect();
     let [ino, _, number] = numbers?[..] else { return None };
     Some((ino, number))
 }
 
+/// A file system or a subvolume.
+struct Tree {
+    id: u32,
+    /// `FS` or `FS/SUBVOLUME`.
+    name: String,
+    /// The kind of backup source that it is.
+    source: &'static str,
+}
+
 impl Search<'_> {
-    /// `FS` or `FS/SUBVOLUME`, with the kind of backup source that this is.
-    async fn tree_name(&self, id: u32) -> Result<Option<(&'static str, String)>, OpError> {
+    async fn trees(&self) -> Result<Vec<Tree>, OpError> {
+        let mut trees = Vec::new();
         for one in self.cluster.ask(&fs::Status { name: None }).await?.filesystems {
-            if one.id == id {
-                return Ok(Some(("fs", one.name)));
+            for it in Subvolumes::new(self.cluster, &one.name).list().await? {
+                let name = format!("{}/{}", one.name, it.name);
+                trees.push(Tree { id: it.id, name, source: "subvolume" });
             }
-            let subvolumes = Subvolumes::new(self.cluster, &one.name).list().await?;
-            if let Some(found) = subvolumes.iter().find(|it| it.id == id) {
-                return Ok(Some(("subvolume", format!("{}/{}", one.name, found.name))));
-            }
+            trees.push(Tree { id: one.id, name: one.name, source: "fs" });
         }
-        Ok(None)
+
+        trees.retain(|tree| !matches!(self.scope, Scope::Tree(wanted) if wanted != tree.id));
+        Ok(trees)
+    }
+
+    /// The objects of the group that another tree reads as its own, because it is a clone.
+    async fn inherited<'a>(
+        &self,
+        group: &'a Group,
+        clone: u32,
+    ) -> Result<Vec<&'a Unreadable>, OpError> {
+        let naming = Naming::data(&subvolume::tree(self.cluster, clone).await?);
+        if naming.ancestors().all(|it| it != group.pool.namespace()) {
+            return Ok(Vec::new());
+        }
+
+        let pool = group.pool.with_namespace(&namespace(clone));
+        let read = async |object: &Unreadable, offset: u64| {
+            let name = plain(&object.name).unwrap_or_default();
+            naming.object(&pool, name).read(offset, 1).await.map(drop)
+        };
+        failing(group.objects.iter().filter(|it| parse(&it.name).is_some()), read).await
     }
 
     async fn paths(&self, tree: u32, inodes: &[u64]) -> Result<BTreeMap<u64, String>, OpError> {
@@ -53,27 +89,40 @@ impl Search<'_> {
 
     pub(super) async fn name_files(&mut self, group: &mut Group) {
         let own = group.pool.namespace();
-        let tree = own.trim_start_matches(char::is_alphabetic).parse().ok();
-        let Some(tree) = tree.filter(|&id| namespace(id) == own) else { return };
-        if matches!(self.scope, Scope::Tree(wanted) if wanted != tree) {
-            return;
-        }
-        let (source, name) = match self.tree_name(tree).await {
-            Ok(Some(found)) => found,
-            Ok(None) => return,
-            Err(error) => {
-                return self.unknown.push(format!("the files of {}: {error}", group.path()));
-            }
-        };
+        let owner = own.trim_start_matches(char::is_alphabetic).parse().ok();
+        let Some(owner) = owner.filter(|&id| namespace(id) == own) else { return };
+        let trees = self.trees().await.unwrap_or_else(|error| {
+            self.unknown.push(format!("the files of {}: {error}", group.path()));
+            Vec::new()
+        });
 
-        let inodes =
-            BTreeSet::from_iter(group.objects.iter().filter_map(|it| Some(parse(&it.name)?.0)));
-        let paths = self.paths(tree, &Vec::from_iter(inodes)).await.unwrap_or_else(|error| {
+        // A clone that was flattened names no origin, and still inherits.
+        let (this, lost) = (&*self, &*group);
+        let others =
+            trees.iter().filter(|it| it.id != owner && !matches!(this.scope, Scope::Pg(_)));
+        let trials = stream::iter(others).map(async |it| (it, this.inherited(lost, it.id).await));
+        for (clone, inherited) in trials.buffered(TRIALS_AT_ONCE).collect::<Vec<_>>().await {
+            match inherited {
+                Ok(objects) => self.note_files(clone, &objects, true).await,
+                Err(error) => self.unknown.push(format!("the files of {}: {error}", clone.name)),
+            }
+        }
+
+        if let Some(tree) = trees.iter().find(|tree| tree.id == owner) {
+            let own = Vec::from_iter(group.objects.extract_if(.., |it| parse(&it.name).is_some()));
+            self.note_files(tree, &Vec::from_iter(&own), false).await;
+        }
+    }
+
+    async fn note_files(&mut self, tree: &Tree, objects: &[&Unreadable], are_inherited: bool) {
+        let Tree { name, source, .. } = tree;
+        let inodes = BTreeSet::from_iter(objects.iter().filter_map(|it| Some(parse(&it.name)?.0)));
+        let paths = self.paths(tree.id, &Vec::from_iter(inodes)).await.unwrap_or_else(|error| {
             self.unknown.push(format!("the paths of the files in {name}: {error}"));
             BTreeMap::new()
         });
 
-        for object in Vec::from_iter(group.objects.extract_if(.., |it| parse(&it.name).is_some())) {
+        for object in objects {
             let Some((ino, number)) = parse(&object.name) else { continue };
             let restore = paths.get(&ino).map(|path| {
                 let path = path.trim_start_matches('/');
@@ -84,10 +133,10 @@ impl Search<'_> {
 
             // A file without a path is deleted, or only in snapshots.
             let path = Some(paths.get(&ino).cloned().unwrap_or(format!("inode {ino}")));
-            let (name, is_earlier) = (name.clone(), object.is_clone);
+            let (name, is_earlier) = (name.clone(), object.is_clone && !are_inherited);
             let subject =
                 Subject { kind: Kind::File, name, path, is_earlier, ino: Some(ino), restore };
-            self.note(subject, placed(&object, number, DATA_OBJECT_BYTES), object.may_return);
+            self.note(subject, placed(object, number, DATA_OBJECT_BYTES), object.may_return);
         }
     }
 }

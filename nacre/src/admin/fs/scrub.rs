@@ -71,14 +71,17 @@ impl ScrubCommand {
                 match action.apply(&cluster, id, &name).await {
                     Ok(mut status) => {
                         errors.extend(action.failure(&name, &status));
-                        let has_losses = add_losses(&cluster, id, &mut status).await;
-                        if has_losses && matches!(action, Action::Run(_)) {
+                        let Losses { losses, unknown } =
+                            add_losses(&cluster, id, &mut status).await;
+                        if !losses.is_empty() && matches!(action, Action::Run(_)) {
                             errors.push(format!(
                                 "'{name}' has unreadable file data: see `nacre losses`"
                             ));
                         }
                         text += &format!("{name}: {}", status.text());
+                        unknown.iter().for_each(|what| text += &format!("not examined: {what}\n"));
                         let mut report = json!(status);
+                        report["not_examined"] = unknown.into();
                         report["filesystem"] = name.into();
                         reports.push(report);
                     }
@@ -95,17 +98,16 @@ impl ScrubCommand {
     }
 }
 
-/// Adds the files whose data the OSDs cannot read, which the metadata server never asks for. Returns
-/// whether there are any.
-async fn add_losses(cluster: &Cluster, tree: u32, status: &mut ScrubStatus) -> bool {
+/// Adds the files whose data the OSDs cannot read, which the metadata server never asks for. What
+/// could not be examined is no failure, because a PG of a healthy pool may be peering.
+async fn add_losses(cluster: &Cluster, tree: u32, status: &mut ScrubStatus) -> Losses {
     if status.state != ScrubState::Finished || status.mode == ScrubMode::Undo {
-        return false;
+        return Losses::default();
     }
     let all = losses::find(cluster, Scope::Tree(tree)).await.unwrap_or_else(|error| Losses {
         unknown: vec![format!("the files' data: {error}")],
         ..Losses::default()
     });
-    all.unknown.iter().for_each(|what| eprintln!("not examined: {what}"));
 
     status.found += all.losses.len() as u64;
     status.findings.extend(all.losses.iter().map(|loss| {
@@ -114,7 +116,7 @@ async fn add_losses(cluster: &Cluster, tree: u32, status: &mut ScrubStatus) -> b
         let kind = if loss.may_return { "unreadable" } else { "lost_data" };
         Finding { kind: kind.into(), file, detail: loss.detail(), repaired: false }
     }));
-    !all.losses.is_empty()
+    all
 }
 
 impl Target {

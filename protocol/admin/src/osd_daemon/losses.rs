@@ -33,6 +33,8 @@ impl ListUnreadable {
 pub struct UnreadablePage {
     pub objects: Vec<Unreadable>,
     pub next: Option<Vec<u8>>,
+    /// The primary does not know the state of all its stripes yet, so further objects may be lost.
+    pub is_partial: bool,
 }
 
 /// A head or a clone of which some bytes cannot be read.
