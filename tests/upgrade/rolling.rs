@@ -22,6 +22,14 @@ const SERVERS: &str = "
     nacre mds create a --dir h1/mds.a --address 127.0.1.1:6900
     nacre mds create b --dir h2/mds.b --address 127.0.1.2:6900";
 
+const DEFAULT_POOLS: &str = "nacre fs create files";
+
+/// The old releases are built without optimization. Their OSDs then take 1.5 s to peer the 256 PGs of
+/// the default pools, where a release build takes 0.2 s. With 88 PGs, they still take longer than that.
+const SMALL_POOLS: &str = "
+    for pool in s3 files.meta files.data; do nacre pool create $pool --pg-num 8; done
+    nacre fs create files --metadata-pool files.meta --data-pool files.data";
+
 /// Follows the install page with the old release. 0.1.0 has no `nacre check`.
 fn install(machines: &mut Machines) -> Result<()> {
     let lines = lines_of(include_str!("../../docs/operations/install.md"));
@@ -47,7 +55,7 @@ struct Waits {
     others: Duration,
 }
 
-fn upgrade_under_load(old: &Release) -> Result<Waits> {
+fn upgrade_under_load(old: &Release, pools: &str) -> Result<Waits> {
     let mut machines = Machines::new(&old.program, "127.0.1")?;
     install(&mut machines)?;
     std::os::unix::fs::symlink(nacre(), machines.path("nacre"))?;
@@ -58,7 +66,7 @@ fn upgrade_under_load(old: &Release) -> Result<Waits> {
     wait_for("the gateway", TIMEOUT, || {
         Ok(std::os::unix::net::UnixStream::connect(&socket).is_ok())
     })?;
-    machines.types("1", "nacre fs create files")?;
+    machines.types("1", pools)?;
     let mount = Mount::start(&mut machines, TIMEOUT)?;
     // No mount of 0.1.0 caches names.
     let options = if old.level > 1 { "--no-metadata-cache" } else { "" };
@@ -137,7 +145,7 @@ fn the_upgrade_page_works_and_no_client_sees_an_error() -> Result<()> {
     if !can_mount() {
         return Ok(());
     }
-    releases::for_each_compatible(|old| upgrade_under_load(old).map(drop))
+    releases::for_each_compatible(|old| upgrade_under_load(old, DEFAULT_POOLS).map(drop))
 }
 
 #[test]
@@ -148,7 +156,7 @@ fn no_request_waits_for_more_than_two_seconds_or_a_mounts_lease() -> Result<()> 
         return Ok(());
     }
     releases::for_each_compatible(|old| {
-        let Waits { caching_mount, others } = upgrade_under_load(old)?;
+        let Waits { caching_mount, others } = upgrade_under_load(old, SMALL_POOLS)?;
         ensure!(others <= Duration::from_secs(2), "a request waited for {others:?}");
 
         // The mount is the old release's, so no later one can shorten this wait.
