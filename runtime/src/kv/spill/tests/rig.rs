@@ -17,7 +17,9 @@ use std::time::{Duration, Instant};
 
 pub(super) const PG: PgId = PgId::new(PoolId(1), 0);
 pub(super) const VALUE_BYTES: usize = 16 << 10;
-const TIMEOUT: Duration = Duration::from_secs(120);
+/// It only ends a test that hangs. Compaction has the lowest priority, so beside other tests, rewriting
+/// an index takes minutes.
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// Every so many objects have data beside their value, so both compete for blocks.
 const DATA_PERIOD: u64 = 8;
 
