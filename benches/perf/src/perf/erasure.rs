@@ -1,11 +1,12 @@
 //! `cargo xtask perf erasure`: the coded cells of `perf peers`, the space of a 4+2 pool, and the codec.
-//! With `full`, it compares overwrites at 50 and at 88 % use.
+//! With `full`, it compares overwrites at 50 and at 88 % use, and with Ceph's.
 
 use super::side::{IMAGE, Load, run_image_bench};
 use super::{median, number, peers};
 use anyhow::{Context as _, ensure};
 use nacre_tests::cluster::{Cluster, wait_for};
 use nacre_tests::sample::noise;
+use nacre_tests::tool::run;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -69,6 +70,29 @@ fn overwrite_rate(program: &Path, (k, m): (u32, u32), share: f64) -> anyhow::Res
     Ok(rate()?.per_second)
 }
 
+/// The same for Ceph, whose daemons end with their namespaces. Its pool is almost empty, which can only
+/// favour it.
+fn ceph_rate((k, m): (u32, u32)) -> anyhow::Result<f64> {
+    let Load { rw, block, depth } = OVERWRITES;
+    let script = format!(
+        "ip link set lo up; \"$0\" secure 4K {k} {m} >&2
+         CEPH_CONF=ceph.conf fio --name=load --ioengine=rbd --pool=rbd --rbdname=bench --thread \
+             --rw={rw} --bs={block} --iodepth={depth} --time_based --ramp_time=10 \
+             --runtime={FULL_SECONDS} --output-format=json --output=load.json"
+    );
+
+    let folder = tempfile::tempdir()?;
+    let mut command = Command::new("unshare");
+    command.args(["--net", "--pid", "--fork", "--mount-proc", "sh", "-ec", &script]);
+    command.arg(crate::root().join("benches/peers/ceph")).current_dir(folder.path());
+    command.envs([("SERVICES", "block"), ("PORT", "7000"), ("CODED", "true")]);
+    command.envs([("STORE_MIB", "2048"), ("IMAGE_MIB", "512"), ("OSDS", &(k + m).to_string())]);
+    run(&mut command)?;
+
+    let report = serde_json::from_slice(&std::fs::read(folder.path().join("load.json"))?)?;
+    number(&report, "/jobs/0/write/iops")
+}
+
 fn full(program: PathBuf) -> anyhow::Result<()> {
     for (k, m) in [(2, 1), (4, 2)] {
         let half = overwrite_rate(&program, (k, m), 0.5)?;
@@ -78,6 +102,9 @@ fn full(program: PathBuf) -> anyhow::Result<()> {
              of that, target 0.5",
             full / half
         );
+
+        let ceph = ceph_rate((k, m))?;
+        println!("Ceph: {ceph:.0}. Nacre at 88 % has {:.2} times that, target 1", full / ceph);
     }
     Ok(())
 }
