@@ -15,6 +15,7 @@ use std::time::Duration;
 
 const HOSTS: [&str; 3] = ["1", "2", "3"];
 
+const WAIT_MAX: Duration = Duration::from_secs(2);
 /// A mount's cached names time out within its lease of 3 s. The rest is for attaching.
 const LEASE_AND_ATTACHMENT: Duration = Duration::from_millis(3_500);
 
@@ -27,7 +28,9 @@ const DEFAULT_POOLS: &str = "nacre fs create files";
 /// The old releases are built without optimization. Their OSDs then take 1.5 s to peer the 256 PGs of
 /// the default pools, where a release build takes 0.2 s. With 88 PGs, they still take longer than that.
 const SMALL_POOLS: &str = "
-    for pool in s3 files.meta files.data; do nacre pool create $pool --pg-num 8; done
+    nacre pool create s3 --pg-num 8 --application rgw
+    nacre pool create files.meta --pg-num 8 --application cephfs
+    nacre pool create files.data --pg-num 8 --application cephfs
     nacre fs create files --metadata-pool files.meta --data-pool files.data";
 
 /// Follows the install page with the old release. 0.1.0 has no `nacre check`.
@@ -49,13 +52,16 @@ fn install(machines: &mut Machines) -> Result<()> {
 
 /// The longest that a request has waited.
 struct Waits {
-    /// In a mount whose kernel caches names. To attach to another metadata server, it must expire
-    /// them. A call that waits for that server locks its directory, so they time out instead.
-    caching_mount: Duration,
+    files: Duration,
     others: Duration,
 }
 
-fn upgrade_under_load(old: &Release, pools: &str) -> Result<Waits> {
+/// The options of a mount that caches no names, as none of 0.1.0 does.
+fn without_cache(old: &Release) -> &'static str {
+    if old.level > 1 { "--no-metadata-cache" } else { "" }
+}
+
+fn upgrade_under_load(old: &Release, pools: &str, mount_options: &str) -> Result<Waits> {
     let mut machines = Machines::new(&old.program, "127.0.1")?;
     install(&mut machines)?;
     std::os::unix::fs::symlink(nacre(), machines.path("nacre"))?;
@@ -67,10 +73,8 @@ fn upgrade_under_load(old: &Release, pools: &str) -> Result<Waits> {
         Ok(std::os::unix::net::UnixStream::connect(&socket).is_ok())
     })?;
     machines.types("1", pools)?;
-    let mount = Mount::start(&mut machines, TIMEOUT)?;
-    // No mount of 0.1.0 caches names.
-    let options = if old.level > 1 { "--no-metadata-cache" } else { "" };
-    let uncached = Mount::start_at(&mut machines, "uncached", options, TIMEOUT)?;
+    let mount = Mount::start_at(&mut machines, "mnt", mount_options, TIMEOUT)?;
+    let uncached = Mount::start_at(&mut machines, "uncached", without_cache(old), TIMEOUT)?;
     let dirs = [mount.dir.join("first"), uncached.dir.join("second")];
     dirs.iter().try_for_each(std::fs::create_dir)?;
     let nacre_on_h1 =
@@ -88,9 +92,8 @@ fn upgrade_under_load(old: &Release, pools: &str) -> Result<Waits> {
         files.iter().try_for_each(FileWriter::wait_progress)?;
     }
     let (known, [first, second]) = (writer.stop(), files.map(FileWriter::stop));
-    let (caching_mount, longest) = (first.1?, [known.stall_max, second.1?, s3.stop_load(objects)?]);
-    println!("the longest block write, file and S3 request took {longest:?}");
-    println!("the longest file of the mount with default options took {caching_mount:?}");
+    let (files, others) = (first.1?.max(second.1?), [known.stall_max, s3.stop_load(objects)?]);
+    println!("the longest block write and S3 request took {others:?}, and file {files:?}");
     verify_files(&dirs[0], first.0)?;
     verify_files(&dirs[1], second.0)?;
     machines.types("1", "nacre fs umount mnt; nacre fs umount uncached")?;
@@ -102,7 +105,7 @@ fn upgrade_under_load(old: &Release, pools: &str) -> Result<Waits> {
         ensure!(text.matches("[[mon]]").count() == 3, "{file} does not list all monitors");
     }
     restarts_take_turns_and_wait_for_a_machine_that_is_down(&mut machines)?;
-    Ok(Waits { caching_mount, others: longest.into_iter().max().unwrap_or_default() })
+    Ok(Waits { files, others: others.into_iter().max().unwrap_or_default() })
 }
 
 fn restarts_take_turns_and_wait_for_a_machine_that_is_down(machines: &mut Machines) -> Result<()> {
@@ -145,7 +148,7 @@ fn the_upgrade_page_works_and_no_client_sees_an_error() -> Result<()> {
     if !can_mount() {
         return Ok(());
     }
-    releases::for_each_compatible(|old| upgrade_under_load(old, DEFAULT_POOLS).map(drop))
+    releases::for_each_compatible(|old| upgrade_under_load(old, DEFAULT_POOLS, "").map(drop))
 }
 
 #[test]
@@ -156,12 +159,16 @@ fn no_request_waits_for_more_than_two_seconds_or_a_mounts_lease() -> Result<()> 
         return Ok(());
     }
     releases::for_each_compatible(|old| {
-        let Waits { caching_mount, others } = upgrade_under_load(old, SMALL_POOLS)?;
-        ensure!(others <= Duration::from_secs(2), "a request waited for {others:?}");
+        let Waits { files, others } = upgrade_under_load(old, SMALL_POOLS, without_cache(old))?;
+        ensure!(files.max(others) <= WAIT_MAX, "a request waited for {:?}", files.max(others));
 
-        // The mount is the old release's, so no later one can shorten this wait.
-        let limit = if old.level > 1 { LEASE_AND_ATTACHMENT } else { Duration::from_secs(2) };
-        ensure!(caching_mount <= limit, "a file waited for {caching_mount:?}");
+        // A mount must expire its cached names before it attaches to another metadata server, which
+        // serves no mount until then. It is the old release's, so no later one can shorten this wait.
+        if old.level > 1 {
+            let Waits { files, others } = upgrade_under_load(old, SMALL_POOLS, "")?;
+            ensure!(others <= WAIT_MAX, "a request waited for {others:?}");
+            ensure!(files <= LEASE_AND_ATTACHMENT, "a file waited for {files:?}");
+        }
         Ok(())
     })
 }
