@@ -116,8 +116,9 @@ fn the_files_and_keys_that_fail_are_those_that_are_named() -> Result<()> {
         ensure!(!inherited.is_empty(), "the clone has lost nothing");
 
         let scrub = cluster.command(&["fs", "scrub", "start", "files", "--json"]).output()?;
-        let found = serde_json::from_slice::<Value>(&scrub.stdout)?["found"].take();
-        assert_eq!((found, scrub.status.success()), (files.len().into(), files.is_empty()));
+        let report: Value = serde_json::from_slice(&scrub.stdout)?;
+        let result = (&report["found"], scrub.status.success());
+        assert_eq!(result, (&files.len().into(), files.is_empty()), "{report}");
         Ok(())
     })
 }
@@ -176,12 +177,14 @@ fn clones_and_rollbacks_are_named_while_they_use_lost_data() -> Result<()> {
         "image import in data/base",
         "image snap create data/base@s",
         "image clone data/base@s data/child",
-        "image clone data/base@s data/emptied",
-        "image resize data/emptied --size 0 --allow-shrink",
-        "image resize data/emptied --size 4M",
+        "image clone data/base@s data/rewritten",
         "image import in data/back",
         "image snap create data/back@s",
-        "image resize data/back --size 0 --allow-shrink",
+        // From here on, writes stay replicated, and so survive.
+        "pool set data erasure_min_bytes 4194304",
+        "osd set norecover",
+        "image bench data/rewritten --rw write --bs 4M --qd 1 --duration 1s",
+        "image bench data/back --rw write --bs 4M --qd 1 --duration 1s",
         "image snap rollback data/back@s",
     ] {
         cluster.line(line)?;
@@ -194,7 +197,8 @@ fn clones_and_rollbacks_are_named_while_they_use_lost_data() -> Result<()> {
     }
     let named = losses(&cluster, true)?;
 
-    for (image, is_lost) in [("base", true), ("child", true), ("emptied", false), ("back", true)] {
+    for (image, is_lost) in [("base", true), ("child", true), ("rewritten", false), ("back", true)]
+    {
         let name = format!("data/{image}");
         let is_named = named.iter().any(|it| it["name"] == *name && it["is_earlier"] == false);
         let fails = cluster.line(&format!("image export {name} {image}.raw")).is_err();

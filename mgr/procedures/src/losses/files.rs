@@ -43,7 +43,10 @@ struct Tree {
 impl Search<'_> {
     async fn trees(&self) -> Result<Vec<Tree>, OpError> {
         let mut trees = Vec::new();
-        for one in self.cluster.ask(&fs::Status { name: None }).await?.filesystems {
+        let status = self.cluster.ask(&fs::Status { name: None }).await?;
+
+        // The status also has the subvolumes that are open, as `FS/SUBVOLUME`.
+        for one in status.filesystems.into_iter().filter(|it| !it.name.contains('/')) {
             for it in Subvolumes::new(self.cluster, &one.name).list().await? {
                 let name = format!("{}/{}", one.name, it.name);
                 trees.push(Tree { id: it.id, name, source: "subvolume" });
