@@ -320,7 +320,8 @@ pub fn lost_rows(print: bool) -> Result<(), String> {
 }
 
 /// An image with 24 snapshots returns to replicas, and takes no more than three times its blocks.
-pub fn back_to_replicas(print: bool) -> Result<(), String> {
+/// That also holds for an OSD that is away when the conversion could begin.
+pub fn back_to_replicas(is_one_away: bool, print: bool) -> Result<(), String> {
     const SNAPSHOTS: u64 = 24;
     let mut drill = Drill::new(options(3, 2), "2+1", Some(2 * OBJECT_BLOCKS), print)?;
     let contents = drill.guest("taking snapshots", async |disk| {
@@ -337,7 +338,18 @@ pub fn back_to_replicas(print: bool) -> Result<(), String> {
     })?;
     settle(&mut drill.cluster)?;
 
+    ask(&mut drill.cluster, osd::Set { key: "norecover".into() })?;
     set(&mut drill.cluster, Pool::ERASURE, "none")?;
+    if is_one_away {
+        drill.cluster.crash_osd(1, false);
+        drill.cluster.run_for(Duration::from_secs(15));
+    }
+    ask(&mut drill.cluster, osd::Unset { key: "norecover".into() })?;
+    if is_one_away {
+        drill.cluster.run_for(Duration::from_secs(60));
+        drill.cluster.start_osd(1);
+    }
+
     let has_shards =
         |cluster: &mut SimCluster| cluster.newest_map().is_none_or(|it| it.pools().count() > 1);
     if !drill.cluster.run_while(Duration::from_secs(300), has_shards) {

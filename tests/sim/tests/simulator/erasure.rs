@@ -57,5 +57,7 @@ fn a_stripe_with_lost_rows_keeps_its_other_blocks_safe() {
 
 #[test]
 fn snapshots_stay_shared_when_a_pool_returns_to_replicas() {
-    assert_eq!(drills::back_to_replicas(false), Ok(()));
+    for is_one_away in [false, true] {
+        assert_eq!(drills::back_to_replicas(is_one_away, false), Ok(()), "{is_one_away}");
+    }
 }
