@@ -25,6 +25,12 @@ const MARKER: &str = "NACRE_COUNTS_NAMESPACE";
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 /// The part of the subtracted run that has requests. It must last until the bulk connections are open.
 const SHORT_SHARE: f64 = 0.4;
+/// At a depth above 1, a count of instructions is the median of so many. One alone depends on how the
+/// requests were batched, and can be twice the usual one.
+const DEEP_SAMPLES: usize = 5;
+/// Under callgrind, an OSD's first reads of its index are as slow as a hard disk's. It then rehearses
+/// each request for ten minutes, which it would not do at full speed.
+const REHEARSALS_END: Duration = Duration::from_secs(610);
 /// The first is the primary's. The namespace has no other user of them.
 const FLOOR_PORTS: [&str; 3] = ["7001", "7002", "7003"];
 /// The instructions that a 4 KiB request may take, by kind and depth: half of those of release 0.2.0.
@@ -74,16 +80,26 @@ fn count(
 
         // Shorter turns show how long enough requests take.
         let (wanted, mut seconds) = (if load.block < 1 << 20 { 1000.0 } else { 64.0 }, seconds);
-        let (many, all) = loop {
-            match turn(seconds, 0.0)? {
-                (many, all) if many >= wanted => break (many, all),
-                (many, _) => seconds *= (1.2 * wanted / many).min(20.0),
-            }
+        let mut sample = || -> anyhow::Result<Vec<f64>> {
+            let (many, all) = loop {
+                match turn(seconds, 0.0)? {
+                    (many, all) if many >= wanted => break (many, all),
+                    (many, _) => seconds *= (1.2 * wanted / many).min(20.0),
+                }
+            };
+            let (few, start) = turn(seconds * SHORT_SHARE, seconds * (1.0 - SHORT_SHARE))?;
+            Ok(all.iter().zip(start).map(|(all, start)| (all - start) / (many - few)).collect())
         };
-        let (few, start) = turn(seconds * SHORT_SHARE, seconds * (1.0 - SHORT_SHARE))?;
-        let each = all.iter().zip(start).map(|(all, start)| (all - start) / (many - few));
-        let each: Vec<f64> = each.collect();
-        let cells: String = each.iter().map(|count| format!("{count:14.1}")).collect();
+
+        let count = if tool == Tool::Callgrind && load.depth > 1 { DEEP_SAMPLES } else { 1 };
+        let mut samples: Vec<Vec<f64>> = (0..count).map(|_| sample()).collect::<Result<_, _>>()?;
+        samples.sort_by(|a, b| a[0].total_cmp(&b[0]));
+        let each: &[f64] = &samples[count / 2];
+
+        let mut cells: String = each.iter().map(|count| format!("{count:14.1}")).collect();
+        if let [least, .., most] = &samples[..] {
+            cells += &format!("   (from {:.0} to {:.0})", least[0], most[0]);
+        }
         println!("{name:6}{:30}{cells}", load.name());
         let limit = INSTRUCTIONS_MAX.iter().find(|it| (it.0, it.1) == (load.rw, load.depth));
         if let (Tool::Callgrind, Some(&(.., most))) = (tool, limit)
@@ -111,6 +127,13 @@ fn count_nacre(nacre: &Nacre, run: (Tool, &Path, f64)) -> anyhow::Result<Vec<Str
     // The monitor may still show the PGs of the last start as clean, but a write needs all OSDs.
     wait_for("a write", START_TIMEOUT, || Ok(client(&LOADS[0], 0.0).output()?.status.success()))?;
     nacre.0.wait_clean(START_TIMEOUT)?;
+
+    if run.0 == Tool::Callgrind {
+        for load in LOADS.iter().filter(|load| load.block < 1 << 20) {
+            tool::run(&mut client(load, run.2))?;
+        }
+        std::thread::sleep(REHEARSALS_END);
+    }
     count("Nacre", run, &osds, client)
 }
 
