@@ -198,19 +198,32 @@ fn a_scattered_table_reads_back_and_keeps_its_blocks_until_its_last_reader_close
 }
 
 #[test]
-fn a_table_that_finds_no_blocks_leaves_nothing_behind() {
-    let dir = tempfile::tempdir().unwrap();
-    let tables = bare_tables(dir.path());
-    lend_scattered(&tables, tables.lease_blocks() + 1, || {
-        let mut writer = tables.create(7).unwrap().unwrap();
-        assert!(tables.create(8).unwrap().is_none(), "it goes to the file system");
+fn a_table_that_outgrows_its_blocks_and_gets_no_more_moves_to_the_file_system() {
+    for is_store_full in [true, false] {
+        let dir = tempfile::tempdir().unwrap();
+        let tables = bare_tables(dir.path());
+        let mut rng = Rng::new(5);
+        let content: Vec<u8> = (0..(6 << 20) + 77).map(|_| rng.below(256) as u8).collect();
 
-        let error = writer.append(&vec![1; 6 << 20]).unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::StorageFull);
-        assert!(writer.finish().is_err());
-    });
-    assert_eq!(total(tables.spill().take_returned()), tables.lease_blocks());
-    assert!(!has_stubs(dir.path()));
+        let mut writer = None;
+        lend_scattered(&tables, tables.lease_blocks() + 1, || {
+            let writer = writer.insert(tables.create(7).unwrap().unwrap());
+            assert!(tables.create(8).unwrap().is_none(), "it goes to the file system at once");
+            if is_store_full {
+                writer.append(&content).unwrap();
+            }
+        });
+        let mut writer = writer.unwrap();
+        tables.stop_serving();
+        if !is_store_full {
+            writer.append(&content).unwrap();
+        }
+        writer.finish().unwrap();
+
+        assert!(std::fs::read(tables.path(7, "sst")).unwrap() == content);
+        assert_eq!(total(tables.spill().take_returned()), tables.lease_blocks());
+        assert!(!has_stubs(dir.path()));
+    }
 }
 
 /// The writer keeps this many objects, and removes the older ones.
