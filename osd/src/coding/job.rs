@@ -197,7 +197,7 @@ impl Pg {
 
         if let Plan::Recode(recode) = plan {
             // A recode leaves garbage, which must not pile up while the monitors are away.
-            if self.are_deletions_stuck(ctx.now) {
+            if self.are_deletions_stuck(ctx.now) || self.outruns_reports(ctx, rules, recode) {
                 return false;
             }
             let shares = recode.profile.is_none() && recode.is_shared && !recode.is_rescue;

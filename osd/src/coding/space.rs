@@ -173,6 +173,23 @@ impl Pg {
         self.overlap_limit(ctx).is_some_and(|limit| self.fullest(ctx).0 >= limit)
     }
 
+    /// Whether a return to replicas has to wait until the members have reported what its last jobs
+    /// took. On a small disk, the jobs of one second could carry them past the full ratio.
+    pub(super) fn outruns_reports(
+        &self,
+        ctx: &PgContext<'_>,
+        rules: &Rules,
+        recode: &Recode,
+    ) -> bool {
+        // The primaries on the other members write to the same disks.
+        let bytes = ctx.shared.reclaim.recent_bytes(ctx.now) * self.members.acting.len() as u64;
+        let unreported = (bytes * 1000).checked_div(ctx.store.usage().total_bytes).unwrap_or(0);
+        let limit = u64::from(ctx.map.ratios().backfillfull_permille);
+
+        let takes_space = rules.profile.is_none() && !recode.is_rescue && recode.gain_bytes() == 0;
+        takes_space && unreported > 0 && u64::from(self.fullest(ctx).0) + unreported >= limit
+    }
+
     /// An OSD that is known to be too full for the job.
     pub(super) fn lacks_room_for(
         &self,
