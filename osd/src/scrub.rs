@@ -396,6 +396,10 @@ impl Pg {
         if run.deep && self.coding.rules.is_none() {
             history.last_deep_scrub_ms = ctx.wall_ms;
         }
+        // The new time voids the cursor of a scrub that was requested meanwhile, or has shards left.
+        if self.scrub.is_wanted() || self.coding.is_deep_ordered {
+            self.store_scrub_order(ctx);
+        }
         self.store_scrub_times(ctx);
     }
 
@@ -420,12 +424,14 @@ impl Pg {
 
     pub(crate) fn take_over_scrub(&mut self, ctx: &mut PgContext<'_>, deep: bool) {
         self.scrub.want(ctx.now, deep, false);
+        self.store_scrub_order(ctx);
         self.recovery_advance(ctx);
     }
 
     /// `pg scrub|deep-scrub|repair`, on the active primary.
     pub(crate) fn request_scrub(&mut self, ctx: &mut PgContext<'_>, kind: ScrubKind) -> Scheduled {
         self.scrub.want(ctx.now, kind != ScrubKind::Scrub, kind == ScrubKind::Repair);
+        self.store_scrub_order(ctx);
         self.recovery_advance(ctx);
         Scheduled { pgid: self.id.into(), scheduled: kind }
     }

@@ -290,7 +290,9 @@ impl Pg {
             self.coding.wants_deep_survey = false;
             self.coding.owes_deep_survey = !are_holders_up;
             if are_holders_up {
-                self.coding.is_deep_ordered = false;
+                if std::mem::take(&mut self.coding.is_deep_ordered) {
+                    self.end_scrub_order(ctx);
+                }
                 self.info.history.last_deep_scrub_ms = ctx.wall_ms;
                 self.store_scrub_times(ctx);
             }

@@ -58,6 +58,29 @@ impl Pg {
             is_ordered,
             is_recheck: run.is_recheck,
         };
+        self.write_cursor(ctx, &cursor);
+    }
+
+    /// A deep scrub that an administrator has requested can wait for hours, and must outlast a
+    /// restart too. Its cursor is at the PG's beginning.
+    pub(super) fn store_scrub_order(&self, ctx: &mut PgContext<'_>) {
+        let kind = self.scrub.asked().or(self.scrub.run().map(|run| (run.deep, run.repair)));
+        let awaits_shards = self.coding.wants_deep_survey && self.coding.is_deep_ordered;
+        if (kind == Some((true, false)) || awaits_shards) && ctx.map.has(Feature::ResumableScrub) {
+            let (follows_ms, pg_num) = (self.info.history.last_scrub_ms, self.pg_num);
+            let cursor = Cursor { follows_ms, pg_num, is_ordered: true, ..Cursor::default() };
+            self.write_cursor(ctx, &cursor);
+        }
+    }
+
+    /// The shards have been read too. That changes nothing which would void the cursor by itself.
+    pub(crate) fn end_scrub_order(&self, ctx: &mut PgContext<'_>) {
+        if !self.scrub.is_busy() && ctx.map.has(Feature::ResumableScrub) {
+            self.write_cursor(ctx, &Cursor::default());
+        }
+    }
+
+    fn write_cursor(&self, ctx: &mut PgContext<'_>, cursor: &Cursor) {
         let mut t = Transaction::new(self.id);
         t.meta_set(KEY, cursor.encode_to_vec());
         ctx.submit_unwatched(t);

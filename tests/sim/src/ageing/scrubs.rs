@@ -52,9 +52,7 @@ fn objects_read(cluster: &SimCluster) -> u64 {
     osd.map_or(0, |osd| osd.store().stats().read_bytes / OBJECT_BYTES as u64)
 }
 
-/// All OSDs lose their power near the end of a scrub. It must go on by itself, read no more than what
-/// follows the first damage, and report all damage.
-pub fn resume_after_power_cut(print: bool) -> Result<(), String> {
+fn slow_cluster_with_objects(print: bool) -> Result<SimCluster, String> {
     let mut cluster = cluster(print)?;
     admin(&mut cluster, NIGHT, "writing", async |handle| {
         let pool = handle.pool(POOL).await.map_err(|error| error.to_string())?;
@@ -67,6 +65,27 @@ pub fn resume_after_power_cut(print: bool) -> Result<(), String> {
     // Damage in the last journal records would be taken for a torn write.
     cluster.run_for(Duration::from_secs(60));
     slow_down(&mut cluster, 1500);
+    Ok(cluster)
+}
+
+/// All OSDs lose their power before a requested scrub has stored any progress. It must still run.
+pub fn order_outlasts_power_cut(print: bool) -> Result<(), String> {
+    let mut cluster = slow_cluster_with_objects(print)?;
+    order_scrub(&mut cluster)?;
+    cluster.run_for(Duration::from_secs(3));
+    (0..OSDS).for_each(|at| cluster.crash_osd(at, true));
+    cluster.start_everything();
+
+    match await_errors(&mut cluster)? {
+        0 if objects_read(&cluster) >= OBJECTS => Ok(()),
+        errors => Err(format!("ageing: the scrub has skipped objects, or has {errors} errors")),
+    }
+}
+
+/// All OSDs lose their power near the end of a scrub. It must go on by itself, read no more than what
+/// follows the first damage, and report all damage.
+pub fn resume_after_power_cut(print: bool) -> Result<(), String> {
+    let mut cluster = slow_cluster_with_objects(print)?;
     order_scrub(&mut cluster)?;
 
     let reach = |cluster: &mut SimCluster, objects: u64| {

@@ -8,6 +8,11 @@ fn a_deep_scrub_goes_on_after_a_power_cut_and_forgets_no_error() {
 }
 
 #[test]
+fn a_requested_deep_scrub_outlasts_a_power_cut() {
+    assert_eq!(scrubs::order_outlasts_power_cut(false), Ok(()));
+}
+
+#[test]
 fn writes_during_a_deep_scrub_are_no_damage() {
     assert_eq!(scrubs::beside_writes(false), Ok(()));
 }
