@@ -42,6 +42,7 @@
 
 mod calls;
 mod check;
+mod defragment;
 mod fetch;
 mod garbage;
 mod job;
@@ -93,8 +94,15 @@ impl Pg {
         self.drop_job(ctx);
 
         let wants_deep_survey = self.coding.wants_deep_survey || self.coding.owes_deep_survey;
-        let is_deep_ordered = self.coding.is_deep_ordered;
-        *self.coding = Coding { wants_deep_survey, is_deep_ordered, ..Coding::default() };
+        let Coding { is_deep_ordered, defragment_before_ms, defragment_ordered_at, .. } =
+            *self.coding;
+        *self.coding = Coding {
+            wants_deep_survey,
+            is_deep_ordered,
+            defragment_before_ms,
+            defragment_ordered_at: defragment_ordered_at.filter(|_| self.is_primary()),
+            ..Coding::default()
+        };
     }
 
     /// Starts over if a new osdmap has changed the rules or a holder. Holders need not be members

@@ -86,7 +86,7 @@ impl Pg {
             // A pause holds back what neither restores redundancy nor may relieve a full OSD.
             let is_restricted = ctx.shared.budget.hours.restriction(ctx.wall_ms).is_some()
                 && !self.is_nearfull(ctx);
-            let rebuild = is_restricted.then(|| self.coding.backlog.first_degraded(ctx.now));
+            let rebuild = is_restricted.then(|| self.hash_despite_pause(ctx.now));
             let is_paused = rebuild == Some(None);
             let (due, first) = rebuild.flatten().unwrap_or((due, first));
             if is_paused && ctx.shared.jobs.withdraw(self.id) {
@@ -145,6 +145,13 @@ impl Pg {
         Some((due, hash))
     }
 
+    /// A rebuild, or defragmenting that an administrator waits for. Moves stay paused beside that.
+    fn hash_despite_pause(&self, now: Instant) -> Option<(Instant, u32)> {
+        let backlog = &self.coding.backlog;
+        let ordered = || self.coding.defragment_ordered_at.and_then(|_| backlog.first_plain(now));
+        backlog.first_degraded(now).or_else(ordered)
+    }
+
     /// There are none if the hash needs no job, or has a damaged object.
     fn plans_for(
         &mut self,
@@ -153,17 +160,30 @@ impl Pg {
         hash: u32,
     ) -> Result<Vec<Plan>, StoreError> {
         let Some(sharers) = self.sharers(ctx, hash)? else { return Ok(Vec::new()) };
-        let (members, pressure) = (&self.members.acting[..], self.pressure(ctx));
-        let may_share = self.may_share(ctx);
         let Some(entry) = self.coding.backlog.get_mut(hash) else { return Ok(Vec::new()) };
 
         // The plan covers everything that was written so far.
         entry.written = 0;
-        let situation =
-            Situation { lost: &entry.lost, tried: &entry.tried, members, pressure, may_share };
-        match plans(ctx.store, &ctx.map, rules, &sharers, &situation) {
+        let (lost, tried) = (entry.lost.clone(), entry.tried.clone());
+        match plans(ctx.store, &ctx.map, rules, &sharers, &self.situation(ctx, &lost, &tried)) {
             Err(StoreError::Corrupt(_)) => Ok(Vec::new()),
             planned => planned,
+        }
+    }
+
+    pub(super) fn situation<'a>(
+        &'a self,
+        ctx: &PgContext<'_>,
+        lost: &'a [u64],
+        tried: &'a [u64],
+    ) -> Situation<'a> {
+        Situation {
+            lost,
+            tried,
+            members: &self.members.acting,
+            pressure: self.pressure(ctx),
+            may_share: self.may_share(ctx),
+            defragment_before_ms: self.coding.defragment_before_ms,
         }
     }
 
@@ -355,6 +375,10 @@ impl Pg {
         if was_repair || !self.coding.backlog.has_repairs() {
             self.coding.too_full = None;
         }
+        let follow_ups = match self.coding.job.as_ref().map(|job| &job.plan) {
+            Some(Plan::Recode(recode)) if recode.is_defragmenting => recode.stripes.len(),
+            _ => entry.follow_ups.saturating_sub(1),
+        };
         self.drop_job(ctx);
 
         // A hash that needs another repair keeps its place at the front.
@@ -368,7 +392,7 @@ impl Pg {
         if let Some(pool) = ctx.map.pool(self.id.pool).filter(|_| entry.written > 0) {
             self.coding.backlog.note_write(hash, entry.written, ctx.now, pool);
         } else if !next.is_empty() {
-            self.coding.backlog.set_due(hash, ctx.now);
+            self.coding.backlog.requeue(hash, &entry, follow_ups, ctx.now);
         }
         self.hurry_for_gain(ctx, hash, &next);
         Ok(())

@@ -7,8 +7,8 @@
 use super::rows::rehearse_plan;
 use super::{POLL, read, up_since};
 use crate::objects::ops::load_info;
-use crate::objects::stripes::{Plan, Rules, Shared, Sharers, Situation, key_at, plans, position};
-use crate::pg::shared::{Admission, Task};
+use crate::objects::stripes::{Plan, Rules, Shared, Sharers, key_at, plans, position};
+use crate::pg::shared::{Admission, COLD_MS, Task};
 use crate::pg::state::coding::{
     CallFor, Census, NamedShard, Page, RANK_LAST, ShardScrub, Survey, SurveyStage, shard_id,
 };
@@ -139,6 +139,9 @@ impl Pg {
             self.coding.wants_deep_survey = true;
             self.coding.is_deep_ordered |= is_ordered;
             self.coding.deep_position = None;
+            if ctx.defragments_unasked() {
+                self.defragment_stripes(ctx.wall_ms.saturating_sub(COLD_MS));
+            }
         }
         self.coding.backlog.retry_rescues();
         self.coding.survey_at = Some(ctx.now);
@@ -176,6 +179,7 @@ impl Pg {
 
     /// The same, but it goes on from there afterwards.
     pub(super) fn suspend_deep_survey(&mut self, ctx: &mut PgContext<'_>) {
+        self.coding.needs_quick_survey = true;
         let Some(survey) = self.coding.survey.as_ref().filter(|it| it.is_deep) else { return };
         let position = survey.census.are_holders_up(&ctx.map).then_some(survey.left.start);
         self.drop_survey(ctx);
@@ -273,7 +277,11 @@ impl Pg {
         self.coding.survey_at.take_if(|at| *at <= ctx.now)?;
 
         // A deep survey is slow, so a quick one first gives the monitors a census.
-        let is_deep = self.coding.wants_deep_survey && self.census().is_some();
+        // So does defragmenting on request, but that can last, and must not keep shards unread.
+        let is_urgent = self.coding.is_deep_ordered || self.scrub_is_overdue(ctx, true);
+        let is_awaited = std::mem::take(&mut self.coding.needs_quick_survey)
+            || self.coding.defragment_ordered_at.is_some() && !is_urgent;
+        let is_deep = self.coding.wants_deep_survey && self.census().is_some() && !is_awaited;
         let mut survey = Survey::new(ctx.now, is_deep, self.positions());
         if let Some(position) = self.coding.deep_position.take_if(|_| is_deep) {
             (survey.left.start, survey.is_resumed) = (position, true);
@@ -304,6 +312,7 @@ impl Pg {
         if survey.census.is_partial || survey.is_resumed || self.coding.wants_deep_survey {
             self.survey_soon(ctx.now);
         }
+        self.follow_defragmenting(ctx, &survey);
         if !survey.is_resumed {
             self.coding.census = Some(survey.census);
         }
@@ -477,15 +486,15 @@ impl Pg {
             let repair_rank = sharers.stripes().iter().filter_map(count).min();
 
             // After any other error of the store, the job plans again and reports it.
-            let (members, pressure) = (&self.members.acting[..], self.pressure(ctx));
-            let may_share = self.may_share(ctx);
-            let situation = Situation { lost: &lost, tried: &[], members, pressure, may_share };
+            let situation = self.situation(ctx, &lost, &[]);
             let planned = match plans(ctx.store, &ctx.map, rules, &sharers, &situation) {
                 Ok(planned) if planned.is_empty() => continue,
                 Err(StoreError::Corrupt(_)) => continue,
                 planned => planned.unwrap_or_default(),
             };
             survey.census.backlog_bytes += planned.iter().map(data_bytes).sum::<u64>();
+            survey.census.has_scattered |=
+                planned.iter().any(Plan::is_defragmenting) && !self.scrub.doubts(hash);
 
             match repair_rank {
                 Some(RANK_LAST) if self.coding.backlog.is_resting(hash) => continue,

@@ -36,15 +36,16 @@ enum Output<'a> {
 }
 
 /// Removes the stripes that a recode replaces from a map, and returns the blocks that they served.
-/// A stripe stays if the object uses a block of it that the job has not read. After a rescue, it
-/// then keeps only those.
+/// A stripe stays if the object uses a block of it that the job has not read. After a rescue or
+/// defragmenting, it then keeps only those.
 fn take_sources(map: &mut StripeMap, recode: &Recode) -> Blocks {
-    if recode.is_rescue {
-        let read = &recode.stripes[0];
-        let own = map.stripes.iter().find(|own| own.shards == read.shards);
-        let rescued = own.map_or(Blocks::default(), |own| own.used & read.used);
-        rescued.ranges(read.window).for_each(|(start, end)| _ = map.release(start, end));
-        return rescued;
+    if recode.is_rescue || recode.is_defragmenting {
+        let common = |read: &Stripe| {
+            Some(map.stripes.iter().find(|own| own.shards == read.shards)?.used & read.used)
+        };
+        let taken = recode.stripes.iter().filter_map(common).fold(Blocks::default(), |a, b| a | b);
+        taken.ranges(recode.window).for_each(|(start, end)| _ = map.release(start, end));
+        return taken;
     }
 
     let is_replaced = |own: &mut Stripe| {
@@ -92,9 +93,15 @@ impl Pg {
             _ => Output::Stripe(self.stripe_of_job()),
         };
 
-        let mut moved_blocks = 0;
+        let (mut moved_blocks, mut defragmented_bytes) = (0, 0);
         let switches = match &job.plan {
-            Plan::Recode(recode) => self.recoded(ctx, recode, job.read_at, sharers, output)?,
+            Plan::Recode(recode) => {
+                if recode.is_defragmenting {
+                    reached("erasure: defragmented");
+                    defragmented_bytes = recode.blocks().bytes();
+                }
+                self.recoded(ctx, recode, job.read_at, sharers, output)?
+            }
             Plan::Replace { stripe, moves, .. } => {
                 moved_blocks = moves.len() * stripe.rows();
                 self.replaced(sharers, stripe, self.stripe_of_job())
@@ -108,6 +115,7 @@ impl Pg {
         }
 
         self.recovery.recovered_bytes += (moved_blocks * BLOCK) as u64;
+        ctx.shared.defragmented_bytes += defragmented_bytes;
         for switch in switches {
             self.log_switch(ctx, switch)?;
         }

@@ -15,9 +15,9 @@ use super::Osd;
 use super::boot::Phase;
 use crate::OsdEffect;
 use crate::objects::ops::load_info;
-use crate::pg::State;
 use crate::pg::fetching::Fetching;
-use crate::pg::shared::{Admission, Task};
+use crate::pg::shared::{Admission, COLD_MS, Task};
+use crate::pg::{Pg, State};
 use crate::token::Purpose;
 use nacre_admin::osd_daemon::background::Defragmenting;
 use nacre_store::{Algorithm, OSD_META, ObjectStore, StoreError};
@@ -28,8 +28,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-/// An object that was written more recently would soon be fragmented again.
-const COLD_MS: u64 = 3_600_000;
 /// How often the PGs of a compressed pool are walked. A nearly full OSD cannot
 /// wait that long, because recovery brings it plain data.
 const COMPRESS_PERIOD: Duration = Duration::from_secs(6 * 3600);
@@ -59,7 +57,6 @@ pub(crate) struct Rewriter {
     fetching: Fetching,
     /// An administrator waits, so neither a pause nor recent writes count.
     is_ordered: bool,
-    rewritten_bytes: u64,
     /// When each PG of a compressed pool was last nominated, and for which algorithm.
     compressed: BTreeMap<PgId, (Instant, Algorithm)>,
     next_look: Instant,
@@ -100,23 +97,36 @@ fn rehearse(
 }
 
 impl<S: ObjectStore> Osd<S> {
-    /// `osd defragment`: walks all PGs from their start.
+    /// `osd defragment`: walks all PGs from their start, and has the coded ones gather their stripes.
     pub(super) fn order_rewrite(
         &mut self,
         now: Instant,
         out: &mut Outbox<OsdEffect>,
     ) -> Defragmenting {
-        self.core.shared.fragmented.extend(self.pgs.keys());
-        (self.core.rewriter.walk, self.core.rewriter.is_ordered) = (None, true);
-        self.rewrite_turn(now, out);
+        for id in Vec::from_iter(self.pgs.keys().copied()) {
+            self.with_pg(now, out, id, Pg::order_defragmenting);
+        }
+        self.walk_all(now, out);
         self.defragmenting()
     }
 
+    fn walk_all(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        self.core.shared.fragmented.extend(self.pgs.keys());
+        (self.core.rewriter.walk, self.core.rewriter.is_ordered) = (None, true);
+        self.rewrite_turn(now, out);
+    }
+
+    fn pgs_to_walk(&self) -> u64 {
+        let is_walking = self.core.rewriter.walk.is_some() || self.core.rewriter.is_busy;
+        self.core.shared.fragmented.len() as u64 + u64::from(is_walking)
+    }
+
     pub(super) fn defragmenting(&self) -> Defragmenting {
-        let rewriter = &self.core.rewriter;
-        let is_walking = rewriter.walk.is_some() || rewriter.is_busy;
-        let pgs = self.core.shared.fragmented.len() as u64 + u64::from(is_walking);
-        Defragmenting { pgs, rewritten_bytes: rewriter.rewritten_bytes }
+        let (shared, map) = (&self.core.shared, self.core.maps.current());
+        let coded = self.pgs.values().filter(|pg| pg.is_defragmenting_stripes(map));
+        let further = coded.filter(|pg| !shared.fragmented.contains(&pg.id)).count() as u64;
+        let pgs = (self.pgs_to_walk() + further).min(self.pgs.len().max(1) as u64);
+        Defragmenting { pgs, rewritten_bytes: shared.defragmented_bytes }
     }
 
     fn algorithm_of(&self, pg: PgId) -> Option<Algorithm> {
@@ -153,8 +163,10 @@ impl<S: ObjectStore> Osd<S> {
             self.core.rewriter.next_look = now + LOOK_PERIOD;
             self.nominate_compressed(now);
         }
-        if self.defragmenting().pgs == 0 && buggify("store: needless rewrites") {
-            self.order_rewrite(now, out);
+        if self.pgs_to_walk() == 0 && buggify("store: needless rewrites") {
+            let wall_ms = self.core.ctx(now, out).wall_ms;
+            self.pgs.values_mut().for_each(|pg| pg.defragment_stripes(wall_ms));
+            self.walk_all(now, out);
         } else if self.core.rewriter.walk.is_none() && !self.core.shared.fragmented.is_empty() {
             self.rewrite_turn(now, out);
         }
@@ -285,7 +297,7 @@ impl<S: ObjectStore> Osd<S> {
 
         let token = core.tokens.issue(Purpose::Rewrite);
         match core.store.finish_rewrite(token, &data) {
-            Ok(blocks @ 1..) => core.rewriter.rewritten_bytes += blocks * BLOCK_U64,
+            Ok(blocks @ 1..) => core.shared.defragmented_bytes += blocks * BLOCK_U64,
             _ => {
                 core.tokens.redeem(token);
                 self.end_rewrite_unit(now, out);

@@ -1,5 +1,6 @@
 //! The stripe maps on this disk, and all objects that can share a stripe.
 
+mod defragment;
 mod plan;
 mod pressure;
 mod recode;

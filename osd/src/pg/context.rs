@@ -210,6 +210,11 @@ impl PgContext<'_> {
         self.shared.budget.admit(self.now, self.wall_ms, (pg, task), is_urgent)
     }
 
+    /// Whether what a deep scrub finds fragmented is rewritten.
+    pub(crate) fn defragments_unasked(&self) -> bool {
+        self.shared.auto_defragment.unwrap_or_else(|| self.map.device_class(self.me()) == "hdd")
+    }
+
     /// Whether one of these OSDs is so full that work which frees its space must not wait.
     pub(crate) fn is_any_nearfull(&self, osds: &[OsdId]) -> bool {
         osds.iter().any(|&osd| self.used_permille(osd) >= self.map.ratios().nearfull_permille)

@@ -43,6 +43,8 @@ impl ShardPacket {
     }
 }
 
+/// An object that was written more recently would soon be fragmented again.
+pub(crate) const COLD_MS: u64 = 3_600_000;
 /// How long a remote slot is kept without a renewal.
 const REMOTE_SLOT_LIFE: Duration = Duration::from_secs(30);
 
@@ -70,6 +72,8 @@ pub struct OsdShared {
     pub(crate) fragmented: BTreeSet<PgId>,
     /// `None` leaves that to the device class.
     pub(crate) auto_defragment: Option<bool>,
+    /// What the rewriter and the jobs of coded PGs have moved for that.
+    pub(crate) defragmented_bytes: u64,
     scrubbing: Option<PgId>,
     /// First come; the slot goes to the first of them when it is free.
     scrub_waiting: VecDeque<PgId>,
@@ -130,6 +134,7 @@ impl OsdShared {
             clones_trimmed: 0,
             fragmented: BTreeSet::new(),
             auto_defragment: None,
+            defragmented_bytes: 0,
             scrubbing: None,
             scrub_waiting: VecDeque::new(),
             fullness: Fullness::default(),

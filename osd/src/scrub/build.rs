@@ -39,7 +39,7 @@ fn mend_index(ctx: &mut PgContext<'_>, object: &ObjectId) {
 
 /// Has the OSD defragment the PG, if this object is fragmented.
 fn nominate(ctx: &mut PgContext<'_>, pg: PgId, object: &ObjectId) {
-    if ctx.shared.auto_defragment.unwrap_or_else(|| ctx.map.device_class(ctx.me()) == "hdd")
+    if ctx.defragments_unasked()
         && object.snap.is_head()
         && matches!(ctx.store.find_scattered(object, 0, None), Ok(Some(_)))
     {

@@ -39,6 +39,8 @@ const HALF_DAY_MS: u64 = 12 * 3_600_000;
 const NIGHT: Duration = Duration::from_secs(8 * 3600);
 /// How long the guest is measured on idle disks.
 const SAMPLE_TIME: Duration = Duration::from_secs(30);
+/// Small writes are coded after a minute.
+const CODING_TIME: Duration = Duration::from_secs(75);
 const COLD_PASSES: u64 = 16;
 
 /// The size of a drill.
@@ -134,6 +136,33 @@ fn code_all_pools(cluster: &mut SimCluster) -> Result<(), String> {
     Ok(())
 }
 
+/// Runs `osd defragment --wait` for all OSDs.
+pub(crate) fn defragment(cluster: &mut SimCluster) -> Result<(), String> {
+    admin(cluster, NIGHT, "ordering a rewrite", async |handle| {
+        for osd in (0..OSDS as u32).map(OsdId) {
+            handle.ask_osd(osd, &Defragment {}).await.map_err(|error| error.to_string())?;
+        }
+        Ok(())
+    })?;
+    await_osds(cluster, "rewriting", |work| work.defragmenting.pgs == 0)
+}
+
+fn await_osds(
+    cluster: &mut SimCluster,
+    what: &str,
+    is_done: fn(&Background) -> bool,
+) -> Result<(), String> {
+    admin(cluster, NIGHT, what, async move |handle| {
+        for osd in (0..OSDS as u32).map(OsdId) {
+            let status = async || handle.ask_osd(osd, &FullStatus {}).await;
+            while !status().await.is_ok_and(|it| it.background.as_ref().is_some_and(is_done)) {
+                handle.sleep(Duration::from_millis(200)).await;
+            }
+        }
+        Ok(())
+    })
+}
+
 impl Drill {
     fn new(shape: Shape, seed: u64, print: bool) -> Result<Drill, String> {
         let options = Options {
@@ -201,6 +230,10 @@ impl Drill {
         year.index_bytes_written += self.index_bytes_written() - written;
         self.work_for_a_day()?;
 
+        // The disks are not idle before the day's writes are coded.
+        if self.shape.is_coded {
+            self.cluster.run_for(CODING_TIME);
+        }
         self.set_hard_disks(true)?;
         year.idle.extend(self.beside_guest(Drill::rest)?.0);
         self.take_counts();
@@ -213,7 +246,7 @@ impl Drill {
         let (latencies, took) = self.beside_guest(Drill::deep_scrub)?;
         year.scrubbing.add(latencies, took, self.take_counts());
 
-        let (latencies, took) = self.beside_guest(Drill::defragment)?;
+        let (latencies, took) = self.beside_guest(|drill| defragment(&mut drill.cluster))?;
         year.rewriting.add(latencies, took, self.take_counts());
 
         // Most of a large disk is not written in a month, and lies as the rewriter has left it.
@@ -257,7 +290,7 @@ impl Drill {
 
         // The file system's snapshots reach the osdmap a moment later.
         self.cluster.run_for(Duration::from_secs(1));
-        self.await_osds("trimming", |work| work.trimming_pgs == 0)
+        await_osds(&mut self.cluster, "trimming", |work| work.trimming_pgs == 0)
     }
 
     fn deep_scrub(&mut self) -> Result<(), String> {
@@ -280,16 +313,6 @@ impl Drill {
                 }
             }
         })
-    }
-
-    fn defragment(&mut self) -> Result<(), String> {
-        admin(&mut self.cluster, NIGHT, "ordering a rewrite", async |handle| {
-            for osd in (0..OSDS as u32).map(OsdId) {
-                handle.ask_osd(osd, &Defragment {}).await.map_err(|error| error.to_string())?;
-            }
-            Ok(())
-        })?;
-        self.await_osds("rewriting", |work| work.defragmenting.pgs == 0)
     }
 
     /// One OSD in turn stops or loses its power, and returns after the work. None may have been marked
@@ -335,18 +358,6 @@ impl Drill {
     ) -> Result<(), String> {
         let tenants = self.tenants.clone();
         admin(&mut self.cluster, NIGHT, what, async move |_| work(&tenants).await)
-    }
-
-    fn await_osds(&mut self, what: &str, is_done: fn(&Background) -> bool) -> Result<(), String> {
-        admin(&mut self.cluster, NIGHT, what, async move |handle| {
-            for osd in (0..OSDS as u32).map(OsdId) {
-                let status = async || handle.ask_osd(osd, &FullStatus {}).await;
-                while !status().await.is_ok_and(|it| it.background.as_ref().is_some_and(is_done)) {
-                    handle.sleep(Duration::from_millis(200)).await;
-                }
-            }
-            Ok(())
-        })
     }
 
     fn set_hard_disks(&mut self, is_hard: bool) -> Result<(), String> {

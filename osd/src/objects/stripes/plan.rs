@@ -3,6 +3,7 @@
 //! 1. Replace the lost or misplaced shards of a readable stripe, the most endangered one first.
 //! 2. Recode a set of blocks that is due.
 //! 3. Rescue the readable blocks of a stripe that has too few intact shards.
+//! 4. Defragment a window of a head.
 
 use super::recode::{Planner, Recode};
 use super::{Pressure, Shared, Sharers};
@@ -91,6 +92,10 @@ impl Plan {
         if let Plan::Recode(recode) = self { recode.gain_bytes() } else { 0 }
     }
 
+    pub fn is_defragmenting(&self) -> bool {
+        matches!(self, Plan::Recode(recode) if recode.is_defragmenting)
+    }
+
     /// Whether it works on a stripe that is degraded or misplaced.
     pub fn is_repair(&self, rules: &Rules) -> bool {
         let Plan::Recode(recode) = self else { return true };
@@ -108,6 +113,8 @@ pub(crate) struct Situation<'a> {
     pub pressure: Pressure,
     /// A job that writes shared blocks to the replicas could run now.
     pub may_share: bool,
+    /// Heads that were last written by this wall time are to be defragmented.
+    pub defragment_before_ms: Option<u64>,
 }
 
 /// The jobs that are possible, the most important one first.
@@ -140,6 +147,8 @@ pub(crate) fn plans(
     plans.extend(
         untried.find_map(|it| planner.rescue(it).map(Plan::Recode).or_else(|| replace(it))),
     );
+
+    plans.extend(planner.defragment(store, sharers, readable)?.map(Plan::Recode));
     Ok(plans)
 }
 

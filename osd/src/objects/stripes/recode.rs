@@ -24,6 +24,8 @@ pub(crate) struct Recode {
     pub is_shared: bool,
     /// It takes what can be read of its one stripe, and leaves the other blocks there.
     pub is_rescue: bool,
+    /// It takes the blocks that `user` has, and leaves those of its snapshots in their stripes.
+    pub is_defragmenting: bool,
     /// By OSD, the blocks that it frees less those that it writes.
     pub gains: BTreeMap<OsdId, i64>,
     /// The OSDs that it writes to.
@@ -31,7 +33,7 @@ pub(crate) struct Recode {
 }
 
 impl Recode {
-    fn empty(user: &ObjectId, window: u32) -> Recode {
+    pub(super) fn empty(user: &ObjectId, window: u32) -> Recode {
         Recode {
             user: user.clone(),
             window,
@@ -40,6 +42,7 @@ impl Recode {
             profile: None,
             is_shared: false,
             is_rescue: false,
+            is_defragmenting: false,
             gains: BTreeMap::new(),
             receivers: Vec::new(),
         }
@@ -64,7 +67,7 @@ impl Recode {
     }
 
     /// Adds a stripe. Its shards become garbage only if the job reads all that any object uses.
-    fn add_stripe(&mut self, map: &OsdMap, stripe: &Stripe, all: &Shared<'_>) {
+    pub(super) fn add_stripe(&mut self, map: &OsdMap, stripe: &Stripe, all: &Shared<'_>) {
         if stripe.used == all.stripe.used {
             let holders = stripe.shards.iter().map(Shard::holder).filter(|&osd| map.is_up(osd));
             self.gain(holders, stripe.rows() as i64);
@@ -154,7 +157,7 @@ impl Candidates<'_> {
 }
 
 /// The whole blocks of a window that an object has in its replicas.
-fn replicated_blocks(
+pub(super) fn replicated_blocks(
     store: &dyn ObjectStore,
     object: &ObjectId,
     window: u32,
@@ -239,7 +242,7 @@ impl Planner<'_> {
     }
 
     /// Sends the blocks to a stripe of this profile or to the replicas, and completes the gains.
-    fn direct(&self, mut recode: Recode, profile: Option<ErasureProfile>) -> Recode {
+    pub(super) fn direct(&self, mut recode: Recode, profile: Option<ErasureProfile>) -> Recode {
         let (members, blocks) = (self.situation.members, recode.blocks().len());
         let (all, each) = match profile {
             Some(profile) => (&self.rules.targets[..], blocks.div_ceil(profile.k as usize)),

@@ -57,6 +57,8 @@ pub(crate) struct Coding {
     pub is_deep_ordered: bool,
     /// Where it goes on, after it has given way to a quick survey.
     pub deep_position: Option<u64>,
+    /// The next survey is a quick one, even if a deep one is wanted.
+    pub needs_quick_survey: bool,
     /// The last one could not read the shards of an OSD that was down, so it is to be repeated.
     pub owes_deep_survey: bool,
     /// The last survey's result, unless a holder has changed since.
@@ -68,6 +70,11 @@ pub(crate) struct Coding {
     pub too_full: Option<OsdId>,
     /// The lowest pressure under which hashes have left the backlog since the last survey for that.
     pub lowest_pressure: u32,
+
+    /// Heads that were last written by this wall time are to be defragmented.
+    pub defragment_before_ms: Option<u64>,
+    /// Since when an administrator waits for that.
+    pub defragment_ordered_at: Option<Instant>,
 
     pub survey_rows: Fetching,
     pub job_rows: Fetching,

@@ -170,6 +170,17 @@ impl Drill {
         Ok((df.coded_pools.pop().unwrap_or_default(), df.space.pools[0].stats.max_avail))
     }
 
+    /// The requests that all disks get while the guest reads its image.
+    fn requests_of_a_read(&mut self) -> Result<u64, String> {
+        let reads = |cluster: &mut SimCluster| -> u64 {
+            let osds = cluster.world.nodes.values_mut().filter_map(|slot| slot.node.osd());
+            osds.map(|node| node.counts.reads).sum()
+        };
+        let before = reads(&mut self.cluster);
+        self.expect_unreadable(&[])?;
+        Ok(reads(&mut self.cluster) - before)
+    }
+
     fn lacks_space(&mut self) -> bool {
         self.cluster.newest_map().is_some_and(|map| map.lacks_space(PoolId(1)))
     }
@@ -363,6 +374,44 @@ pub fn back_to_replicas(is_one_away: bool, print: bool) -> Result<(), String> {
         }
     }
 
+    check_snapshots(drill, contents)
+}
+
+/// Each snapshot is followed by writes that become a stripe of their own. `osd defragment` must make
+/// the image quick to read again, and give no snapshot its own copy.
+pub fn defragmenting(print: bool) -> Result<(), String> {
+    const SNAPSHOTS: u64 = 10;
+    let mut drill = Drill::new(options(3, 2), "2+1", Some(2 * OBJECT_BLOCKS), print)?;
+    set(&mut drill.cluster, "erasure_idle_seconds", "1")?;
+    drill.guest("filling", async |disk| disk.fill(0..disk.blocks()).await.map_err(text))?;
+
+    let mut contents = Vec::new();
+    for number in 0..SNAPSHOTS {
+        contents.push(drill.disk.writes.borrow().clone());
+        drill.guest("a day's writes", async move |disk| {
+            disk.image.create_snapshot(&number.to_string()).await.map_err(text)?;
+            for first in (8 * number..disk.blocks()).step_by(OBJECT_BLOCKS as usize / 4) {
+                disk.write(first..first + 5).await.map_err(text)?;
+            }
+            Ok(())
+        })?;
+        drill.cluster.run_for(Duration::from_secs(3));
+    }
+    let (scattered, used) = (drill.requests_of_a_read()?, drill.used_permille());
+
+    crate::ageing::defragment(&mut drill.cluster)?;
+    drill.cluster.run_for(Duration::from_secs(30));
+    let (gathered, used_now) = (drill.requests_of_a_read()?, drill.used_permille());
+    if gathered > 16 || scattered < 40 || used_now > used + used / 10 {
+        return Err(format!(
+            "erasure: {scattered} requests and {used} permille become {gathered} and {used_now}"
+        ));
+    }
+    check_snapshots(drill, contents)
+}
+
+/// Reads the image, and its snapshots, which are named by their numbers in `contents`.
+fn check_snapshots(mut drill: Drill, contents: Vec<Vec<u32>>) -> Result<(), String> {
     drill.expect_unreadable(&[])?;
     admin(&mut drill.cluster, LIMIT, "reading the snapshots", async move |handle| {
         for (number, writes) in contents.into_iter().enumerate() {

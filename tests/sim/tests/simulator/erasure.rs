@@ -61,3 +61,8 @@ fn snapshots_stay_shared_when_a_pool_returns_to_replicas() {
         assert_eq!(drills::back_to_replicas(is_one_away, false), Ok(()), "{is_one_away}");
     }
 }
+
+#[test]
+fn an_image_with_snapshots_is_defragmented_and_stays_shared() {
+    assert_eq!(drills::defragmenting(false), Ok(()));
+}

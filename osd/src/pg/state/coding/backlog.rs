@@ -41,6 +41,8 @@ pub(crate) struct Entry {
     pub lost: Vec<u64>,
     /// The first shard of each stripe of which a rescue has read nothing.
     pub tried: Vec<u64>,
+    /// For so many further jobs, it keeps its place in the queue.
+    pub follow_ups: usize,
 }
 
 #[derive(Debug, Default)]
@@ -69,6 +71,12 @@ impl Backlog {
     pub fn first_degraded(&self, now: Instant) -> Option<(Instant, u32)> {
         let mut due = self.order.iter().copied().take_while(|(due, _)| *due <= now);
         due.find(|(_, hash)| self.entries[hash].is_degraded)
+    }
+
+    /// The first hash that is due and needs no repair.
+    pub fn first_plain(&self, now: Instant) -> Option<(Instant, u32)> {
+        let mut due = self.order.iter().copied().take_while(|(due, _)| *due <= now);
+        due.find(|(_, hash)| !self.entries[hash].is_repair)
     }
 
     pub fn first_pressing(&self, now: Instant) -> Option<u32> {
@@ -108,6 +116,16 @@ impl Backlog {
         self.order.insert((due, hash));
         self.pressing.extend(entry.is_pressing.then_some((due, hash)));
         self.entries.insert(hash, Entry { due, ..entry });
+    }
+
+    /// Queues a hash again after a job, behind those that are due. Defragmenting is the exception: it
+    /// only takes space, and a recode for each old stripe frees that again. Those must not wait
+    /// until all other hashes have taken theirs.
+    pub fn requeue(&mut self, hash: u32, old: &Entry, follow_ups: usize, now: Instant) {
+        let has_rank = old.is_repair || old.due.0 <= RANK_LAST + 1 + GAIN_BLOCKS_MAX;
+        let due = if follow_ups == 0 || has_rank { now } else { old.due.min(now) };
+        let entry = self.take(hash).unwrap_or_default();
+        self.put(hash, due, Entry { follow_ups, ..entry });
     }
 
     pub fn set_due(&mut self, hash: u32, due: Instant) {

@@ -133,6 +133,8 @@ pub(crate) struct Census {
     pub dead_bytes: u64,
     /// The data of the next job of each hash that needs one.
     pub backlog_bytes: u64,
+    /// Some head is yet to be defragmented.
+    pub has_scattered: bool,
     /// Some maps were missing or damaged, or a read has found another lost shard.
     pub is_partial: bool,
 }
