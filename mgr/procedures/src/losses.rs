@@ -289,10 +289,12 @@ async fn failing<'a>(
 ) -> Result<Vec<&'a Unreadable>, OpError> {
     let trials = stream::iter(objects).map(async |object: &'a Unreadable| {
         let first = object.ranges.iter().flatten().next().map_or(0, |range| range.0);
+
+        // Only a read that can succeed later waits. Any other timeout shows a busy cluster, not a loss.
+        let waits = object.ranges.is_none() || object.may_return;
         match read(object, first).await {
-            Err(error) if [ErrorCode::Io, ErrorCode::TimedOut].contains(&error.code) => {
-                Ok(Some(object))
-            }
+            Err(error) if error.code == ErrorCode::Io => Ok(Some(object)),
+            Err(error) if error.code == ErrorCode::TimedOut && waits => Ok(Some(object)),
             Err(error) if error.code != ErrorCode::NotFound => Err(error),
             _ => Ok(None),
         }
