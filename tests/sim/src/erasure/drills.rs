@@ -291,6 +291,26 @@ fn rot(cluster: &mut SimCluster, blocks: &[u64], does_damage: bool) -> Vec<usize
 /// At 2+1, one OSD is lost while another has three bad blocks. Only the six blocks of those rows may
 /// be lost, they must be listed, and all others must survive a further failure.
 pub fn lost_rows(print: bool) -> Result<(), String> {
+    lost_rows_with_cut(None, print)
+}
+
+/// Cuts the power of all OSDs so long after a rescue has read its stripe, and starts them again.
+fn cut_in_rescue(cluster: &mut SimCluster, delay: Duration) -> Result<(), String> {
+    const STEP: Duration = Duration::from_micros(250);
+    let has_read = (0..Duration::from_secs(60).as_micros() / STEP.as_micros()).any(|_| {
+        nacre_types::arm(1, false);
+        cluster.run_for(STEP);
+        nacre_types::disarm().contains_key("erasure: rescued")
+    });
+
+    cluster.run_for(delay);
+    (0..cluster.world.options.osds).for_each(|at| cluster.crash_osd(at, true));
+    cluster.start_everything();
+    has_read.then_some(()).ok_or("erasure: no rescue begins".into())
+}
+
+/// The same as `lost_rows`, and the rescue may be interrupted.
+pub fn lost_rows_with_cut(delay: Option<Duration>, print: bool) -> Result<(), String> {
     const LOST: [u64; 6] = [3, 4, 200, 515, 516, 712];
     let options = Options { size: 2, min_size: 1, ..options(4, 1) };
     let mut drill = Drill::new(options, "2+1", Some(2 * OBJECT_BLOCKS), print)?;
@@ -302,9 +322,16 @@ pub fn lost_rows(print: bool) -> Result<(), String> {
     let gone = rot(&mut drill.cluster, &LOST[3..], false)[0];
     drill.cluster.destroy_osd(gone);
     drill.cluster.run_for(Duration::from_secs(15));
+
+    // The rescue waits, so that the cut cannot miss it.
     let id = OsdId(gone as u32).into();
+    ask(&mut drill.cluster, osd::Set { key: "norecover".into() })?;
     ask(&mut drill.cluster, osd::Out { ids: vec![id] })?;
     ask(&mut drill.cluster, osd::Lost { id, yes: true })?;
+    ask(&mut drill.cluster, osd::Unset { key: "norecover".into() })?;
+    if let Some(delay) = delay {
+        cut_in_rescue(&mut drill.cluster, delay)?;
+    }
     drill.cluster.run_for(Duration::from_secs(60));
     drill.expect_unreadable(&LOST)?;
 

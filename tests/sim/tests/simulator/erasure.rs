@@ -3,6 +3,7 @@
 use nacre_sim::erasure::drills;
 use nacre_sim::{Options, run};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 #[test]
 fn coded_pools_keep_all_guarantees() {
@@ -53,6 +54,15 @@ fn a_full_pool_takes_what_df_promises_and_frees_its_dead_bytes() {
 #[test]
 fn a_stripe_with_lost_rows_keeps_its_other_blocks_safe() {
     assert_eq!(drills::lost_rows(false), Ok(()));
+}
+
+/// The delays reach from the upload of the new shards to the deletion of the old ones.
+#[test]
+#[ignore = "a minute"]
+fn a_rescue_survives_a_power_cut_at_any_time() {
+    for delay in [0].into_iter().chain((0..16).map(|step| 250 << step)).map(Duration::from_micros) {
+        assert_eq!(drills::lost_rows_with_cut(Some(delay), false), Ok(()), "{delay:?}");
+    }
 }
 
 #[test]
