@@ -19,7 +19,7 @@ const PAUSE_SECONDS_MAX: u64 = 7 * 86_400;
 pub enum BackgroundCommand {
     /// Show what each OSD has yet to trim, remove, scrub and defragment.
     Status,
-    /// Stop snapshot trimming, PG removal, rebalancing and scheduled scrubs for a while.
+    /// Stop snapshot trimming, PG removal, rebalancing, rewriting and scheduled scrubs for a while.
     ///
     /// Recovery goes on, and so does work that frees a nearly full OSD or is overdue.
     Pause {

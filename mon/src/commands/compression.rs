@@ -42,8 +42,9 @@ pub(crate) fn check(pool: &Pool) -> Result<(), Failure> {
     }
     let name = &pool.name;
     let text = format!(
-        "pool '{name}' cannot be both compressed and erasure-coded: first run `nacre pool set \
-         {name} compression_mode none` or `nacre pool set {name} erasure none`"
+        "pool '{name}' cannot be both compressed and erasure-coded. To code it, first run `nacre pool \
+         set {name} compression_mode none`. To compress it, first run `nacre pool set {name} erasure \
+         none`"
     );
     Err(Failure::new(ErrorCode::NotSupported, text))
 }
