@@ -3,7 +3,7 @@
 # `cargo xtask image` chooses its files, so both ways of building give the same contents.
 
 # The same release of Debian as the packages in the image.
-FROM docker.io/library/rust:1.95-bookworm AS build
+FROM docker.io/library/rust:1.100-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends jq
 WORKDIR /source
 COPY . .

@@ -294,7 +294,6 @@ run_tests() {
 # gate release|suites ARGUMENT...
 gate() {
     need git python3
-    /usr/bin/python3 -c 'import tomllib' 2>/dev/null || need python3-tomli
     exec tests/gate/run "$@"
 }
 

@@ -16,7 +16,7 @@ fn main() {
 
     cc::Build::new()
         .cpp(true)
-        .std("c++20")
+        .std("c++23")
         // RocksDB is built with it, and both sides must see the same classes.
         .define("NDEBUG", None)
         .flags(["-include", "cstdint", "-isystem"])

@@ -13,7 +13,7 @@ jobs:
     timeout-minutes: 90
     # The tests need root, loop devices, FUSE, io_uring and namespaces.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --volume /dev:/dev
     steps:
       - uses: actions/checkout@v4

@@ -1,16 +1,11 @@
 """The table of suites in `suites.toml`, checked and expanded into steps."""
 
 import os
-import sys
+import tomllib
 from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
 from typing import Any
-
-if sys.version_info >= (3, 11):
-    import tomllib
-else:
-    import tomli as tomllib
 
 ROOT = Path(__file__).resolve().parents[2]
 TABLE = "tests/gate/suites.toml"

@@ -1,6 +1,6 @@
 module nacre.test/cosi
 
-go 1.24.2
+go 1.27
 
 require (
 	k8s.io/apimachinery v0.34.3

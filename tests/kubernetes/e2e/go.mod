@@ -1,6 +1,6 @@
 module nacre.test/e2e
 
-go 1.24.0
+go 1.27
 
 require (
 	github.com/onsi/ginkgo/v2 v2.21.0

@@ -1,6 +1,6 @@
 module nacre.test/sidecars
 
-go 1.26.0
+go 1.27
 
 require (
 	github.com/kubernetes-csi/external-provisioner/v6 v6.3.0

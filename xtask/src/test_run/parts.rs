@@ -31,7 +31,7 @@ const fn script(part: &'static str, is_slow: bool, command: &'static str) -> Scr
 pub const SCRIPTS: &[Script] = &[
     script("lints", false, r#".ci/lint "$DIAGNOSTICS""#),
     script("seeds", false, r#""$CARGO_TARGET_DIR/debug/nacre-sim" --seeds 3 --minutes 10"#),
-    script("gate", false, "/usr/bin/python3 -B tests/gate/test_gate.py"),
+    script("gate", false, "python3 -B tests/gate/test_gate.py"),
     script("docs", false, "RUSTC_WORKSPACE_WRAPPER=$CLIPPY cargo test --quiet --doc --workspace"),
     Script { needs_binary: true, ..script("metrics", true, "tests/metrics/run") },
     Script { needs_binary: true, ..script("ceph", false, "tests/ceph/images") },
