@@ -37,7 +37,7 @@ impl DaemonCommand {
             DaemonCommand::Mon(args) => nacre_monitor::run(&args.dir),
             DaemonCommand::Osd(args) => osd::run(&args.dir).inspect_err(|error| {
                 if let Some(status) = nacre_daemon::admission::refused_status(error) {
-                    crate::failed(error);
+                    _ = crate::failed(error);
                     std::process::exit(status.into());
                 }
             }),

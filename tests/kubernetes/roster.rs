@@ -116,7 +116,7 @@ fn api_server(account: &Path) -> Result<(String, Arc<Mutex<Vec<String>>>)> {
     fs::write(account.join("ca.crt"), identity.cert.pem())?;
     fs::write(account.join("token"), "test")?;
     let key = PrivateKeyDer::Pkcs8(identity.signing_key.serialize_der().into());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(nacre_http_client::crypto_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()

@@ -24,3 +24,10 @@ pub(crate) use verifier::{client_config, server_config};
 
 #[cfg(test)]
 mod tests;
+
+/// The cryptography of TLS. rustls prefers aws-lc for its post-quantum key exchange, but that is a
+/// large C library, and the rest of Nacre uses ring.
+#[expect(deprecated)]
+pub(crate) fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}

@@ -5,7 +5,7 @@
 
 mod pool;
 
-pub use pool::{Pool, PoolLimits, pool, trusted_roots};
+pub use pool::{Pool, PoolLimits, crypto_provider, pool, trusted_roots};
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;

@@ -36,7 +36,7 @@ pub fn pool<B>(roots: RootCertStore, limits: &PoolLimits) -> Result<Pool<B>, rus
 where
     B: Body<Data: Send> + Send,
 {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(crypto_provider());
     let tls = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
@@ -54,4 +54,11 @@ where
         builder.http1_max_headers(headers_max);
     }
     Ok(builder.build(connector.enable_http1().wrap_connector(tcp)))
+}
+
+/// The cryptography of TLS. rustls prefers aws-lc for its post-quantum key exchange, but that is a
+/// large C library, and the rest of Nacre uses ring.
+#[expect(deprecated)]
+pub fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }

@@ -114,7 +114,7 @@ impl Drop for MoreTime {
 
 fn notify(states: &[NotifyState<'_>]) {
     // Whoever listened until the daemon was ready may have stopped.
-    if let Err(error) = sd_notify::notify(false, states)
+    if let Err(error) = sd_notify::notify(states)
         && states.iter().any(|state| matches!(state, NotifyState::Ready))
     {
         tracing::warn!("cannot tell the service manager that this daemon is ready: {error}");

@@ -33,7 +33,7 @@ impl Element {
             match reader.read_event().map_err(malformed)? {
                 Event::Start(start) => {
                     parents.push(std::mem::take(&mut open));
-                    open.name = String::from_utf8_lossy(start.local_name().as_ref()).into();
+                    open.name = start.local_name().as_ref().into();
                     count += 1;
                 }
                 Event::End(_) if parents.len() == 1 => return Ok(open),
@@ -41,10 +41,10 @@ impl Element {
                     let child = std::mem::replace(&mut open, parents.pop().unwrap_or_default());
                     open.children.push(child);
                 }
-                Event::Text(text) => open.text += &text.decode().map_err(malformed)?,
-                Event::CData(text) => open.text += &text.decode().map_err(malformed)?,
+                Event::Text(text) => open.text += &text,
+                Event::CData(text) => open.text += &text,
                 Event::GeneralRef(name) => {
-                    let reference = format!("&{};", name.decode().map_err(malformed)?);
+                    let reference = format!("&{};", &*name);
                     open.text += &unescape(&reference).map_err(malformed)?;
                 }
                 Event::Eof => return Err(malformed("it ends early")),

@@ -96,3 +96,11 @@ fn refused_as(reason: Option<Reason>, part: u32) -> S3Error {
         None => internal("the bucket index refused the request with an unknown reason code"),
     }
 }
+
+/// Messages quote clients, and s3s refuses to write control characters.
+pub fn printable(mut error: S3Error) -> S3Error {
+    if let Some(message) = error.message().filter(|it| it.contains(char::is_control)) {
+        error.set_message(message.replace(char::is_control, "\u{fffd}"));
+    }
+    error
+}

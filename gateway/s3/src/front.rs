@@ -216,7 +216,13 @@ impl Front {
         asker.document = document;
         let asker = Rc::new(asker);
         let response = self.service.call(for_s3s(&asker)?).await;
-        let response = response.map_err(|error| crate::error::internal(&format!("{error:?}")))?;
+        let response = response.map_err(|error| {
+            // s3s cannot write its own error about a parameter if that would quote such a character.
+            match asker.target.query.iter().find(|(_, value)| value.contains(char::is_control)) {
+                Some((name, _)) => s3_error!(InvalidArgument, "'{name}' has a control character"),
+                None => crate::error::internal(&format!("{error:?}")),
+            }
+        })?;
         Ok(reply::complete(response, &asker))
     }
 }

@@ -4,7 +4,7 @@ use crate::access::Asker;
 use crate::auth::Accounts;
 use crate::config::Config;
 use crate::encryption::MasterKeys;
-use crate::error::internal;
+use crate::error::{internal, printable};
 use crate::requests::{
     acls, buckets, complete, copy, delete, encryption, get, lifecycle, list, locks, put,
     replication, settings, tags, uploads,
@@ -90,11 +90,19 @@ fn asker_of<T>(request: &S3Request<T>, input: &str) -> S3Result<Rc<Asker>> {
 
 /// `#[inline]` leaves the code of a `control` request to the crate that starts the server, which a
 /// development build does not optimize.
+///
+/// An output that can quote keys or other text of users is followed by brackets. It is written by
+/// `Asker::reply_with`, and s3s gets only the fields in the brackets, which are headers.
 macro_rules! requests {
-    (data { $($data:tt)* } control { $($name:ident in $module:ident: $input:ident -> $output:ident,)* }) => {
-        requests! { $($data)* $(#[inline] $name in $module: $input -> $output,)* }
+    (data { $($data:tt)* } control {
+        $($name:ident in $module:ident: $input:ident -> $output:ident $([$($header:ident)*])?,)*
+    }) => {
+        requests! { $($data)* $(#[inline] $name in $module: $input -> $output $([$($header)*])?,)* }
     };
-    ($($(#[$place:meta])? $name:ident in $module:ident: $input:ident -> $output:ident,)*) => {
+    ($(
+        $(#[$place:meta])? $name:ident in $module:ident:
+            $input:ident -> $output:ident $([$($header:ident)*])?,
+    )*) => {
         #[async_trait::async_trait]
         impl S3 for Gateway {
             $($(#[$place])? async fn $name(
@@ -103,7 +111,13 @@ macro_rules! requests {
             ) -> S3Result<S3Response<$output>> {
                 SendWrapper::new(async move {
                     let (inner, asker) = (self.inner(), asker_of(&request, stringify!($input))?);
-                    $module::$name(&inner, &asker, request.input).await.map(S3Response::new)
+                    let output = $module::$name(&inner, &asker, request.input).await;
+                    let output = output.map_err(printable)?;
+                    $(
+                        asker.reply_with(&output)?;
+                        let output = $output { $($header: output.$header,)* ..$output::default() };
+                    )?
+                    Ok(S3Response::new(output))
                 })
                 .await
             })*
@@ -113,41 +127,41 @@ macro_rules! requests {
 
 requests! {
     data {
-        list_objects in list: ListObjectsInput -> ListObjectsOutput,
-        list_objects_v2 in list: ListObjectsV2Input -> ListObjectsV2Output,
+        list_objects in list: ListObjectsInput -> ListObjectsOutput [],
+        list_objects_v2 in list: ListObjectsV2Input -> ListObjectsV2Output [],
         list_object_versions in list: ListObjectVersionsInput -> ListObjectVersionsOutput,
         put_object in put: PutObjectInput -> PutObjectOutput,
         get_object in get: GetObjectInput -> GetObjectOutput,
         head_object in get: HeadObjectInput -> HeadObjectOutput,
         copy_object in copy: CopyObjectInput -> CopyObjectOutput,
         delete_object in delete: DeleteObjectInput -> DeleteObjectOutput,
-        delete_objects in delete: DeleteObjectsInput -> DeleteObjectsOutput,
+        delete_objects in delete: DeleteObjectsInput -> DeleteObjectsOutput [],
         upload_part in uploads: UploadPartInput -> UploadPartOutput,
         upload_part_copy in copy: UploadPartCopyInput -> UploadPartCopyOutput,
         complete_multipart_upload in complete:
-            CompleteMultipartUploadInput -> CompleteMultipartUploadOutput,
+            CompleteMultipartUploadInput -> CompleteMultipartUploadOutput [version_id],
     }
     control {
         create_bucket in buckets: CreateBucketInput -> CreateBucketOutput,
         delete_bucket in buckets: DeleteBucketInput -> DeleteBucketOutput,
         head_bucket in buckets: HeadBucketInput -> HeadBucketOutput,
-        list_buckets in buckets: ListBucketsInput -> ListBucketsOutput,
+        list_buckets in buckets: ListBucketsInput -> ListBucketsOutput [],
         get_bucket_location in buckets: GetBucketLocationInput -> GetBucketLocationOutput,
         get_bucket_versioning in buckets: GetBucketVersioningInput -> GetBucketVersioningOutput,
         put_bucket_versioning in buckets: PutBucketVersioningInput -> PutBucketVersioningOutput,
-        get_bucket_acl in acls: GetBucketAclInput -> GetBucketAclOutput,
+        get_bucket_acl in acls: GetBucketAclInput -> GetBucketAclOutput [],
         put_bucket_acl in acls: PutBucketAclInput -> PutBucketAclOutput,
-        get_object_acl in acls: GetObjectAclInput -> GetObjectAclOutput,
+        get_object_acl in acls: GetObjectAclInput -> GetObjectAclOutput [],
         put_object_acl in acls: PutObjectAclInput -> PutObjectAclOutput,
         get_bucket_policy in settings: GetBucketPolicyInput -> GetBucketPolicyOutput,
         put_bucket_policy in settings: PutBucketPolicyInput -> PutBucketPolicyOutput,
         delete_bucket_policy in settings: DeleteBucketPolicyInput -> DeleteBucketPolicyOutput,
         get_bucket_policy_status in settings:
             GetBucketPolicyStatusInput -> GetBucketPolicyStatusOutput,
-        get_bucket_cors in settings: GetBucketCorsInput -> GetBucketCorsOutput,
+        get_bucket_cors in settings: GetBucketCorsInput -> GetBucketCorsOutput [],
         put_bucket_cors in settings: PutBucketCorsInput -> PutBucketCorsOutput,
         delete_bucket_cors in settings: DeleteBucketCorsInput -> DeleteBucketCorsOutput,
-        get_bucket_tagging in settings: GetBucketTaggingInput -> GetBucketTaggingOutput,
+        get_bucket_tagging in settings: GetBucketTaggingInput -> GetBucketTaggingOutput [],
         put_bucket_tagging in settings: PutBucketTaggingInput -> PutBucketTaggingOutput,
         delete_bucket_tagging in settings: DeleteBucketTaggingInput -> DeleteBucketTaggingOutput,
         get_public_access_block in settings:
@@ -175,7 +189,8 @@ requests! {
         delete_bucket_encryption in encryption:
             DeleteBucketEncryptionInput -> DeleteBucketEncryptionOutput,
         get_bucket_lifecycle_configuration in lifecycle:
-            GetBucketLifecycleConfigurationInput -> GetBucketLifecycleConfigurationOutput,
+            GetBucketLifecycleConfigurationInput -> GetBucketLifecycleConfigurationOutput
+                [transition_default_minimum_object_size],
         put_bucket_lifecycle_configuration in lifecycle:
             PutBucketLifecycleConfigurationInput -> PutBucketLifecycleConfigurationOutput,
         delete_bucket_lifecycle in lifecycle:
@@ -186,19 +201,20 @@ requests! {
             PutBucketReplicationInput -> PutBucketReplicationOutput,
         delete_bucket_replication in replication:
             DeleteBucketReplicationInput -> DeleteBucketReplicationOutput,
-        get_bucket_notification_configuration in events: GetBucketNotificationConfigurationInput -> GetBucketNotificationConfigurationOutput,
+        get_bucket_notification_configuration in events: GetBucketNotificationConfigurationInput -> GetBucketNotificationConfigurationOutput [],
         put_bucket_notification_configuration in events: PutBucketNotificationConfigurationInput -> PutBucketNotificationConfigurationOutput,
-        get_bucket_website in website: GetBucketWebsiteInput -> GetBucketWebsiteOutput,
+        get_bucket_website in website: GetBucketWebsiteInput -> GetBucketWebsiteOutput [],
         put_bucket_website in website: PutBucketWebsiteInput -> PutBucketWebsiteOutput,
         delete_bucket_website in website: DeleteBucketWebsiteInput -> DeleteBucketWebsiteOutput,
         get_object_attributes in get: GetObjectAttributesInput -> GetObjectAttributesOutput,
-        get_object_tagging in tags: GetObjectTaggingInput -> GetObjectTaggingOutput,
+        get_object_tagging in tags: GetObjectTaggingInput -> GetObjectTaggingOutput [version_id],
         put_object_tagging in tags: PutObjectTaggingInput -> PutObjectTaggingOutput,
         delete_object_tagging in tags: DeleteObjectTaggingInput -> DeleteObjectTaggingOutput,
         create_multipart_upload in uploads:
-            CreateMultipartUploadInput -> CreateMultipartUploadOutput,
+            CreateMultipartUploadInput -> CreateMultipartUploadOutput
+                [checksum_algorithm checksum_type],
         abort_multipart_upload in uploads: AbortMultipartUploadInput -> AbortMultipartUploadOutput,
-        list_parts in uploads: ListPartsInput -> ListPartsOutput,
-        list_multipart_uploads in uploads: ListMultipartUploadsInput -> ListMultipartUploadsOutput,
+        list_parts in uploads: ListPartsInput -> ListPartsOutput [],
+        list_multipart_uploads in uploads: ListMultipartUploadsInput -> ListMultipartUploadsOutput [],
     }
 }

@@ -1,6 +1,6 @@
 //! The gateway's HTTPS certificate, which can be replaced while connections are served.
 
-use rustls::crypto::ring::default_provider;
+use nacre_http_client::crypto_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -25,7 +25,7 @@ fn parse(chain_pem: &[u8], key_pem: &[u8]) -> Result<(Arc<CertifiedKey>, Validit
     let validity = first.validity().clone();
     let key = PrivateKeyDer::from_pem_slice(key_pem)
         .map_err(|_| "the key file contains no unencrypted private key in PEM form")?;
-    match CertifiedKey::from_der(chain, key, &default_provider()) {
+    match CertifiedKey::from_der(chain, key, &crypto_provider()) {
         Ok(pair) => Ok((Arc::new(pair), validity)),
         Err(rustls::Error::InconsistentKeys(_)) => {
             Err("the key does not belong to the first certificate in the file".into())
@@ -58,7 +58,7 @@ impl Certificates {
     }
 
     pub(crate) fn acceptor(self: &Arc<Self>) -> TlsAcceptor {
-        let builder = rustls::ServerConfig::builder_with_provider(Arc::new(default_provider()));
+        let builder = rustls::ServerConfig::builder_with_provider(Arc::new(crypto_provider()));
         let builder =
             builder.with_safe_default_protocol_versions().expect("ring supports TLS 1.2 and 1.3");
         let mut config = builder.with_no_client_auth().with_cert_resolver(self.clone());

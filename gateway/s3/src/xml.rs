@@ -116,21 +116,19 @@ pub fn strict(document: &[u8]) -> S3Result<Bytes> {
         let event = match reader.read_event().map_err(malformed)? {
             Event::Eof => return Ok(writer.into_inner().into()),
             Event::DocType(_) => return Err(malformed("a DOCTYPE is not allowed")),
-            Event::CData(data) => {
-                Event::Text(BytesText::new(&data.decode().map_err(malformed)?).into_owned())
-            }
+            Event::CData(data) => Event::Text(BytesText::new(&data).into_owned()),
             // minio-py spells it so.
-            Event::Start(start) if start.name().as_ref() == b"MFADelete" => {
+            Event::Start(start) if start.name().as_ref() == "MFADelete" => {
                 Event::Start(BytesStart::new("MfaDelete"))
             }
-            Event::End(end) if end.name().as_ref() == b"MFADelete" => {
+            Event::End(end) if end.name().as_ref() == "MFADelete" => {
                 Event::End(BytesEnd::new("MfaDelete"))
             }
             event => event,
         };
         match (&event, open.last_mut()) {
             (Event::Start(start), parent) => {
-                let name = crate::describe::text(start.name().as_ref());
+                let name = start.name().as_ref().to_owned();
                 match parent {
                     Some(parent) => parent.add_child(&name)?,
                     None if has_root => return Err(malformed("it has a second root element")),
@@ -139,7 +137,7 @@ pub fn strict(document: &[u8]) -> S3Result<Bytes> {
                 open.push(Element { name, ..Element::default() });
             }
             (Event::End(_), _) => open.pop().unwrap_or_default().check()?,
-            (Event::Text(text), Some(element)) => element.text.extend_from_slice(text),
+            (Event::Text(text), Some(element)) => element.text.extend_from_slice(text.as_bytes()),
             (Event::GeneralRef(_), Some(element)) => element.text.push(b'&'),
             _ => {}
         }

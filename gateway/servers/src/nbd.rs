@@ -122,7 +122,7 @@ impl NbdCommand {
             }
             let pusher =
                 gateways::nbd(images.cluster.clone(), &args.listen, &args.unix, server.clone());
-            let _ = sd_notify::notify(false, &[sd_notify::NotifyState::Ready]);
+            let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
             nacre_process::shutdown().await;
             server.stop().await;
             let close = async |images: Rc<Images>| {

@@ -142,7 +142,7 @@ impl NodeCommand {
             NodeCommand::Keep(place) => {
                 std::fs::create_dir_all(&place.dir)?;
                 let ready = || {
-                    let _ = sd_notify::notify(false, &[sd_notify::NotifyState::Ready]);
+                    let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
                 };
                 match keep(&place.keeper(), ready)? {}
             }
@@ -231,7 +231,7 @@ fn serve(context: &Context, args: ServeArgs) -> anyhow::Result<()> {
             if let Err(error) = identity.save(&place) {
                 tracing::error!("`nacre image map` cannot check its credential: {error:#}");
             }
-            let _ = sd_notify::notify(false, &[sd_notify::NotifyState::Ready]);
+            let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
             tracing::info!("ready");
         };
         let volumes = ClusterVolumes(Local::new(images));

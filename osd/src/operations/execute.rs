@@ -172,7 +172,7 @@ impl Pg {
         wanted: Vec<ops::ReadWanted>,
         plain: Option<EVersion>,
     ) {
-        let mut maps: smallvec::SmallVec<[_; 1]> = smallvec::SmallVec::new();
+        let mut maps: smallvec::SmallVec<_, 1> = smallvec::SmallVec::new();
         for read in &wanted {
             match crate::objects::stripes::load(ctx.store, &read.object) {
                 Ok(map) => maps.push(map),

@@ -14,7 +14,7 @@ use prost::Message as _;
 use std::collections::BTreeSet;
 
 /// The size of each object of a transaction, or `None` where it does not exist.
-type Sizes = smallvec::SmallVec<[Option<u64>; 2]>;
+type Sizes = smallvec::SmallVec<Option<u64>, 2>;
 
 /// What a change does to the omap of its object.
 fn omap_keys(entries: &[Entry]) -> Option<Vec<Bytes>> {
@@ -169,7 +169,7 @@ impl Pg {
                 Ok(stat) => sizes.push(stat.map(|stat| stat.size)),
                 Err(error) => {
                     ctx.requests.fatal.get_or_insert(error.to_string());
-                    return Sizes::from_elem(None, objects.len());
+                    return smallvec::from_elem(None, objects.len());
                 }
             }
         }
@@ -269,7 +269,7 @@ impl Pg {
 /// Sizes after a transaction, given those before; `None` where the object does not exist.
 fn predicted(t: &Transaction, before: &[Option<u64>]) -> Sizes {
     use nacre_wire::transaction::Op;
-    let mut sizes = Sizes::from_slice(before);
+    let mut sizes = Sizes::from(before);
     let grow = |size: &mut Option<u64>, end: u64| *size = Some(size.unwrap_or(0).max(end));
     assert_eq!(before.len(), t.objects().len(), "a transaction names each object once");
     for op in t.ops() {

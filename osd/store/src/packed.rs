@@ -90,7 +90,7 @@ fn unpack(stored: &[u8], length: usize) -> Option<Vec<u8>> {
     let mut plain = vec![0; length];
     let written = match algorithm {
         it if it == Algorithm::Lz4 as u8 => {
-            lz4_flex::decompress_into(compressed, &mut plain).ok()?
+            lz4_flex::block::decompress_into(compressed, &mut plain).ok()?
         }
         it if it == Algorithm::Zstd as u8 => {
             zstd::bulk::decompress_to_buffer(compressed, &mut plain).ok()?
@@ -104,7 +104,7 @@ fn unpack(stored: &[u8], length: usize) -> Option<Vec<u8>> {
 pub(crate) fn pack(algorithm: Algorithm, plain: &[u8]) -> Option<Vec<u8>> {
     assert!(plain.len() <= UNIT_BLOCKS_MAX * BLOCK && plain.len().is_multiple_of(BLOCK));
     let compressed = match algorithm {
-        Algorithm::Lz4 => lz4_flex::compress(plain),
+        Algorithm::Lz4 => lz4_flex::block::compress(plain),
         Algorithm::Zstd => zstd::bulk::compress(plain, ZSTD_LEVEL).ok()?,
     };
     let [low, high] = u16::try_from(compressed.len()).ok()?.to_le_bytes();

@@ -6,7 +6,7 @@ use crate::tls::{CertificateInfo, Credentials, all_from_pem, ca_subject, der_fro
 use nacre_types::EntityKind;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls13_signature};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -33,7 +33,7 @@ pub fn server_config(credentials: &Credentials) -> Result<Arc<ServerConfig>, Str
     let chain = [all_from_pem(&credentials.cert_pem), all_from_pem(&credentials.ca_pem)].concat();
     let key =
         PrivateKeyDer::from_pem_slice(credentials.key_pem.as_bytes()).map_err(|e| e.to_string())?;
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(crate::tls::crypto_provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(|e| e.to_string())?
         .with_no_client_auth()
@@ -44,7 +44,7 @@ pub fn server_config(credentials: &Credentials) -> Result<Arc<ServerConfig>, Str
 /// TLS for a joining machine: it shows no certificate, and accepts only a monitor of the CA that
 /// has this pin.
 pub fn client_config(pin: [u8; CA_BYTES]) -> Arc<ClientConfig> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crate::tls::crypto_provider());
     let algorithms = provider.signature_verification_algorithms;
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])

@@ -67,7 +67,7 @@ impl Parts {
                 "its key is sealed: give an administrator's credential with --cluster".into()
             );
         }
-        let mut provider = ring::default_provider();
+        let mut provider = crate::tls::crypto_provider();
         provider.cipher_suites = vec![
             ring::cipher_suite::TLS13_AES_128_GCM_SHA256,
             ring::cipher_suite::TLS13_AES_256_GCM_SHA384,

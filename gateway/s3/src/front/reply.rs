@@ -2,12 +2,14 @@
 //! and XML in which keys survive.
 
 use crate::access::Asker;
+use crate::error::{internal, printable};
 use crate::exchange::Exchange;
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE};
 use http::{HeaderValue, Response, StatusCode};
 use hyper::body::{Frame, SizeHint};
-use s3s::{Body, S3Result, StdError};
+use s3s::xml::{Serialize, Serializer};
+use s3s::{Body, S3ErrorCode, S3Result, StdError};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -20,6 +22,19 @@ pub fn typed(status: u16, kind: &'static str, body: String) -> Response<Body> {
     response
 }
 
+impl Asker {
+    /// Makes this the reply's body. s3s would fail the request if it had a control character, which
+    /// keys and tags may have.
+    pub fn reply_with(&self, document: &impl Serialize) -> S3Result<()> {
+        let mut bytes = Vec::with_capacity(256);
+        let mut xml = Serializer::new(&mut bytes);
+        let written = xml.decl().and_then(|()| document.serialize(&mut xml));
+        written.map_err(|error| internal(&format!("cannot write a reply: {error}")))?;
+        self.reply_xml.replace(Some(bytes.into()));
+        Ok(())
+    }
+}
+
 /// Adds a handler's own headers and XML to a successful reply.
 pub fn complete(mut response: Response<Body>, asker: &Asker) -> Response<Body> {
     if !response.status().is_success() {
@@ -29,12 +44,9 @@ pub fn complete(mut response: Response<Body>, asker: &Asker) -> Response<Body> {
     if response.headers().contains_key(CONTENT_RANGE) {
         *response.status_mut() = StatusCode::PARTIAL_CONTENT;
     }
-    let is_xml = response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind == "application/xml");
-    if is_xml
-        && !asker.operation.reads_content()
-        && let Some(xml) = asker.reply_xml.take().or_else(|| response.body().bytes())
-    {
+    if let Some(xml) = asker.reply_xml.take() {
         response.headers_mut().remove(CONTENT_LENGTH);
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
         *response.body_mut() =
             Body::from(with_references(with_metadata(xml, asker.listed_metadata.take())));
     }
@@ -51,8 +63,7 @@ fn with_metadata(xml: Bytes, elements: Vec<String>) -> Bytes {
     String::from_iter(text.split_inclusive("</Size>").zip(more).flat_map(<[&str; 2]>::from)).into()
 }
 
-/// Writes control characters as character references, as S3 does. A parser would turn a literal
-/// carriage return in a key into a line feed.
+/// Writes control characters as character references, as S3 does.
 fn with_references(xml: Bytes) -> Bytes {
     let is_control = |byte: u8| byte < b' ' && byte != b'\n' && byte != b'\t';
     if !xml.iter().copied().any(is_control) {
@@ -68,17 +79,29 @@ fn with_references(xml: Bytes) -> Bytes {
     out.into()
 }
 
-/// For errors of s3s, which have no message.
-fn message_for(code: &str) -> &'static str {
-    match code {
-        "MalformedXML" => {
-            "the XML body is not well-formed, or has an element that this operation does not support"
+/// Replaces the messages of s3s that are missing, or that do not help.
+fn with_message(text: String, code: &str) -> String {
+    let own = match code {
+        "MalformedXML" => Some(
+            "the XML body is not well-formed, or has an element that this operation does not support",
+        ),
+        "MissingRequestBodyError" => Some("this operation requires a request body"),
+        "NoSuchBucketPolicy" => Some("the bucket has no policy"),
+        "ObjectLockConfigurationNotFoundError" => {
+            Some("the bucket has no Object Lock configuration")
         }
-        "MissingRequestBodyError" => "this operation requires a request body",
-        "NoSuchBucketPolicy" => "the bucket has no policy",
-        "ObjectLockConfigurationNotFoundError" => "the bucket has no Object Lock configuration",
-        "NoSuchObjectLockConfiguration" => "the object version has no retention",
-        _ => "the request failed: see the error code",
+        "NoSuchObjectLockConfiguration" => Some("the object version has no retention"),
+        _ => None,
+    };
+    if !text.contains("<Message>") {
+        let own = own.unwrap_or("the request failed: see the error code");
+        return text.replacen("</Code>", &format!("</Code><Message>{own}</Message>"), 1);
+    }
+
+    let default = S3ErrorCode::from_bytes(code.as_bytes()).and_then(|it| it.default_message());
+    match default.zip(own) {
+        Some((default, own)) => text.replacen(&*quick_xml::escape::escape(default), own, 1),
+        None => text,
     }
 }
 
@@ -88,28 +111,24 @@ pub fn finish(
     exchange: &Exchange,
     is_site: bool,
 ) -> Response<Body> {
-    let mut response = result.or_else(s3s::S3Error::to_http_response).unwrap_or_else(|_| {
-        let mut response = Response::new(Body::empty());
-        *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
-        response
-    });
+    let mut response =
+        result.or_else(|error| printable(error).to_http_response()).unwrap_or_else(|_| {
+            let mut response = Response::new(Body::empty());
+            *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+            response
+        });
     let (status, facts) = (response.status(), &mut *exchange.facts.borrow_mut());
     facts.status = Some(status.as_u16());
     if status == StatusCode::NOT_MODIFIED {
         *response.body_mut() = Body::empty();
     } else if status.as_u16() >= 400 && !is_site {
-        // Messages quote clients, and XML cannot hold control characters.
-        let mut text = String::from_utf8_lossy(&response.body().bytes().unwrap_or_default())
-            .replace(char::is_control, "\u{fffd}");
+        let text = crate::describe::text(&response.body().bytes().unwrap_or_default());
         let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once('<'));
-        let code = code.map(|(code, _)| code.to_string()).unwrap_or_default();
-        if !text.contains("<Message>") {
-            text = text.replacen(
-                "</Code>",
-                &format!("</Code><Message>{}</Message>", message_for(&code)),
-                1,
-            );
-        }
+
+        // s3s writes no document for its own errors to a HEAD request.
+        let reason = || status.canonical_reason().unwrap_or_default().replace(' ', "");
+        let code = code.map_or_else(reason, |(code, _)| code.to_string());
+        let mut text = with_message(text, &code);
         if !text.contains("<RequestId>") {
             text = text.replacen(
                 "</Error>",

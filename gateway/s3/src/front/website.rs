@@ -37,7 +37,7 @@ fn redirect(status: u16, location: &str) -> S3Result<Response<Body>> {
 
 fn settled(result: S3Result<Response<Body>>) -> Response<Body> {
     result
-        .or_else(s3s::S3Error::to_http_response)
+        .or_else(|error| crate::error::printable(error).to_http_response())
         .unwrap_or_else(|_| typed(500, "text/plain", String::new()))
 }
 

@@ -12,7 +12,6 @@ use crate::version::time;
 use nacre_bucket::{BucketRecord, Error, REPLICATION};
 use nacre_index::Versioning;
 use s3s::dto::*;
-use s3s::xml::Deserializer;
 use s3s::{S3Result, s3_error};
 
 const BUCKETS_MAX: i32 = 10_000;
@@ -20,21 +19,6 @@ const BUCKETS_MAX: i32 = 10_000;
 /// The region that was named when the bucket was made, or else S3's default.
 fn region(record: &BucketRecord) -> &str {
     record.setting(LOCATION).filter(|name| !name.is_empty()).unwrap_or("us-east-1")
-}
-
-/// The tags in a `CreateBucketConfiguration`, which s3s does not read.
-fn initial_tags(document: &[u8]) -> S3Result<Vec<Tag>> {
-    let mut tags = Vec::new();
-    if !document.is_empty() {
-        let read = Deserializer::new(document).named_element("CreateBucketConfiguration", |xml| {
-            xml.for_each_element(|xml, name| match name {
-                b"Tags" => xml.list_content::<Tag>("Tag").map(|list| tags.extend(list)),
-                _ => xml.content::<String>().map(drop),
-            })
-        });
-        read.map_err(|error| s3_error!(MalformedXML, "the bucket's Tags are not valid: {error}"))?;
-    }
-    Ok(tags)
 }
 
 /// Whether an existing bucket has the settings that a repeated `CreateBucket` asks for.
@@ -76,7 +60,8 @@ pub async fn create_bucket(
     input: CreateBucketInput,
 ) -> S3Result<CreateBucketOutput> {
     let user = asker.account()?;
-    let tagging = Tagging { tag_set: initial_tags(&asker.document)? };
+    let given = input.create_bucket_configuration.as_ref().and_then(|it| it.tags.clone());
+    let tagging = Tagging { tag_set: given.unwrap_or_default() };
     let tags = super::settings::tag_fields(&tagging);
     asker.check_key(&input.bucket, Deed { tags: Some(&tags), ..asker.deed() })?;
     check_count(gateway, user, &input.bucket).await?;
@@ -151,7 +136,7 @@ pub async fn create_bucket(
         }
     }
     let location = Some(format!("/{}", input.bucket));
-    Ok(CreateBucketOutput { location })
+    Ok(CreateBucketOutput { location, bucket_arn: None })
 }
 
 /// Answers `DeleteBucket`. Unfinished uploads go with the bucket; objects make it `BucketNotEmpty`.
@@ -206,6 +191,7 @@ pub async fn list_buckets(
         name: Some(bucket.name),
         creation_date: Some(time(bucket.created_ms)),
         bucket_region: input.bucket_region.clone(),
+        bucket_arn: None,
     });
     Ok(ListBucketsOutput {
         buckets: Some(buckets.collect()),

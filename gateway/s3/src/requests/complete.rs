@@ -34,6 +34,11 @@ fn given_checksums(part: &CompletedPart) -> impl Iterator<Item = (Algorithm, &St
     })
 }
 
+fn has_unknown_checksum(part: &CompletedPart) -> bool {
+    let xxhashes = [&part.checksum_xxhash3, &part.checksum_xxhash64, &part.checksum_xxhash128];
+    xxhashes.into_iter().chain([&part.checksum_md5, &part.checksum_sha512]).any(Option::is_some)
+}
+
 /// A composite checksum may be given with or without its `-PARTS`.
 fn is_same(checksum: &Kept, given: &str) -> bool {
     let value = text(&checksum.value);
@@ -181,6 +186,12 @@ pub async fn complete_multipart_upload(
     let listed = input.multipart_upload.and_then(|upload| upload.parts).unwrap_or_default();
     if listed.is_empty() {
         return Err(s3_error!(MalformedXML, "the request must list at least one part"));
+    }
+    if listed.iter().any(has_unknown_checksum) {
+        return Err(s3_error!(
+            MalformedXML,
+            "a part's checksum must be CRC32, CRC32C, CRC64NVME, SHA1 or SHA256"
+        ));
     }
     let choice = |part: &CompletedPart| {
         let number = u32::try_from(part.part_number?).ok().filter(|number| *number > 0)?;

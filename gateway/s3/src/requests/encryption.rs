@@ -11,6 +11,9 @@ use s3s::{S3Result, s3_error};
 pub fn default_of(
     configuration: &ServerSideEncryptionConfiguration,
 ) -> S3Result<&ServerSideEncryptionByDefault> {
+    if configuration.rules.iter().any(|rule| rule.blocked_encryption_types.is_some()) {
+        return Err(s3_error!(MalformedXML, "BlockedEncryptionTypes is not supported: remove it"));
+    }
     let [ServerSideEncryptionRule { apply_server_side_encryption_by_default: Some(default), .. }] =
         &configuration.rules[..]
     else {

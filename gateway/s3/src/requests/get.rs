@@ -341,7 +341,7 @@ pub async fn get_object_attributes(
     let parts = bucket.parts(&got).await.map_err(to_s3)?;
     let object_parts = (asked("ObjectParts") && !parts.is_empty())
         .then(|| page_of(&parts, input.max_parts, input.part_number_marker));
-    let output = GetObjectAttributesOutput {
+    Ok(GetObjectAttributesOutput {
         checksum: asked("Checksum").then_some(checksum),
         e_tag: asked("ETag").then(|| ETag::Strong(text(&object.etag))),
         last_modified: Some(time(version.modified_ms)),
@@ -350,14 +350,5 @@ pub async fn get_object_attributes(
         storage_class: asked("StorageClass").then(|| StorageClass::from(class(&object.class))),
         version_id: told(bucket.record.versioning, version.order, version.null),
         ..GetObjectAttributesOutput::default()
-    };
-    // Here alone, S3 gives the ETag without quotes. No other field can hold one.
-    let xml = crate::settings::write(&output)?
-        .replace("&quot;", "")
-        .replace(">\"", ">")
-        .replace("\"</", "</");
-    asker
-        .reply_xml
-        .replace(Some(format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>{xml}").into()));
-    Ok(output)
+    })
 }

@@ -326,5 +326,5 @@ pub async fn list_object_versions(
     });
     written.map_err(|error| internal(&format!("cannot write a listing: {error}")))?;
     asker.reply_xml.replace(Some(document.into()));
-    Ok(output)
+    Ok(ListObjectVersionsOutput::default())
 }

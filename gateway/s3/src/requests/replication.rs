@@ -68,8 +68,10 @@ pub async fn get_bucket_replication(
     asker: &Asker,
     _: GetBucketReplicationInput,
 ) -> S3Result<GetBucketReplicationOutput> {
-    let found = get(gateway, asker, REPLICATION, "ReplicationConfigurationNotFoundError").await?;
-    Ok(GetBucketReplicationOutput { replication_configuration: Some(found) })
+    let found: ReplicationConfiguration =
+        get(gateway, asker, REPLICATION, "ReplicationConfigurationNotFoundError").await?;
+    asker.reply_with(&found)?;
+    Ok(GetBucketReplicationOutput::default())
 }
 
 /// Answers `DeleteBucketReplication`. The replicas stay.

@@ -41,11 +41,49 @@ fn markup_in_a_key_stays_text() {
         alice.ok(put("/bucket/%3CKey%3E%26%0D", "")).await;
         for path in ["/bucket", "/bucket?list-type=2", "/bucket?versions"] {
             let keys = alice.ok(get(path)).await.elements("Key");
-            assert_eq!(keys, ["&lt;Key&gt;&amp;&#xd;"], "{path}");
+            assert_eq!(keys, ["&lt;Key&gt;&amp;&#13;"], "{path}");
         }
         let error = alice.ask(put("/bucket/k?%3CCode%3E%01", "")).await;
         assert_eq!(error.elements("Code"), ["NotImplemented"]);
         assert!(!error.body.contains(&1));
+    });
+}
+
+#[test]
+fn every_reply_can_quote_a_control_character() {
+    served(Config::default(), async |alice, _| {
+        let upload = alice.begin(Ask::new("POST", "/bucket/a%01b?uploads")).await;
+        let completion = alice.only_part(&upload, "x").await;
+        for ask in [get("/bucket?uploads"), get(&upload), completion]
+            .into_iter()
+            .chain(["/bucket", "/bucket?list-type=2", "/bucket?versions&prefix=a%01"].map(get))
+        {
+            assert_eq!(alice.ok(ask).await.elements("Key"), ["a&#x1;b"]);
+        }
+
+        alice.ok(put("/bucket/t", "").header("x-amz-tagging", "k=%01")).await;
+        assert_eq!(alice.ok(get("/bucket/t?tagging")).await.elements("Value"), ["&#x1;"]);
+        alice.refused(get("/bucket?max-keys=%01"), "InvalidArgument").await;
+    });
+}
+
+#[test]
+fn elements_of_missing_features_are_refused() {
+    served(Config::default(), async |alice, _| {
+        let upload = alice.begin(Ask::new("POST", "/bucket/k?uploads")).await;
+        let part = alice.ok(put(&format!("{upload}&partNumber=1"), "x")).await;
+        let checksum = "<ChecksumSHA512>AAAA</ChecksumSHA512>";
+        alice.refused(client::completion(&upload, &part, checksum), "MalformedXML").await;
+
+        let blocking = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+            <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault>\
+            <BlockedEncryptionTypes><EncryptionType>SSE-C</EncryptionType></BlockedEncryptionTypes>\
+            </Rule></ServerSideEncryptionConfiguration>";
+        alice.refused(put("/bucket?encryption", blocking), "MalformedXML").await;
+
+        let tags = "<Tagging><TagSet><Tag><Colour/></Tag></TagSet></Tagging>";
+        let error = alice.ask(put("/bucket?tagging", tags)).await;
+        assert!(error.text().contains("does not support"), "{}", error.text());
     });
 }
 

@@ -3,8 +3,8 @@
 //! No part of it may be skipped, because that could be a revocation.
 
 use anyhow::{Context as _, Result, bail, ensure};
+use nacre_http_client::crypto_provider;
 use rustls::RootCertStore;
-use rustls::crypto::ring::default_provider;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use std::cmp::Reverse;
@@ -55,7 +55,7 @@ pub fn verifier(file: &[u8], cluster_ca: &[u8]) -> Result<Arc<dyn ClientCertVeri
     ensure!(!cas.is_empty(), "it contains no certificate in PEM form that is not revoked");
     let mut roots = RootCertStore::empty();
     cas.into_iter().try_for_each(|(_, der)| roots.add(der.into()))?;
-    WebPkiClientVerifier::builder_with_provider(roots.into(), default_provider().into())
+    WebPkiClientVerifier::builder_with_provider(roots.into(), crypto_provider().into())
         .with_crls(lists.iter().map(|(_, der)| der.to_vec().into()))
         .allow_unknown_revocation_status()
         // Without hints a client shows even a wrong certificate, so the log can say what is wrong.

@@ -3,10 +3,10 @@
 use crate::s3::certificate::{POLL_PERIOD, read};
 use anyhow::{Context as _, Result, anyhow};
 use clap::Args;
+use nacre_http_client::crypto_provider;
 use nacre_nbd::TlsSettings;
 use nacre_s3::Certificates;
 use rustls::ServerConfig;
-use rustls::crypto::ring::default_provider;
 use rustls::server::{NoServerSessionStorage, ResolvesServerCertUsingSni};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -90,7 +90,7 @@ fn settings(
     clients_pem: &[u8],
     cluster_ca: &[u8],
 ) -> Result<Arc<ServerConfig>> {
-    let mut config = ServerConfig::builder_with_provider(default_provider().into())
+    let mut config = ServerConfig::builder_with_provider(crypto_provider().into())
         .with_safe_default_protocol_versions()?
         .with_client_cert_verifier(super::client_ca::verifier(clients_pem, cluster_ca)?)
         .with_cert_resolver(own);

@@ -343,7 +343,7 @@ impl ServeArgs {
             })
         };
         let others: Vec<_> = (1..workers).map(|_| start(parts.clone())).collect();
-        let _ = sd_notify::notify(false, &[sd_notify::NotifyState::Ready]);
+        let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
         tokio::select! {
             _ = signal => {}
             () = usage.keep_current(&store) => {}

@@ -26,7 +26,11 @@ impl Viewer {
         let (address, path) = parts.context("no login link")?;
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(admin.ca_pem.as_bytes())?)?;
-        let mut tls = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let mut tls =
+            ClientConfig::builder_with_provider(nacre_http_client::crypto_provider().into())
+                .with_safe_default_protocol_versions()?
+                .with_root_certificates(roots)
+                .with_no_client_auth();
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
         let mut viewer = Viewer {
             address: address.parse()?,

@@ -17,7 +17,10 @@ fn server(folder: &Path) -> (Account, Receiver<String>) {
     fs::write(folder.join("ca.crt"), identity.cert.pem()).unwrap();
     fs::write(folder.join("token"), "first\n").unwrap();
     let key = PrivateKeyDer::Pkcs8(identity.signing_key.serialize_der().into());
-    let config = ServerConfig::builder().with_no_client_auth();
+    let config = ServerConfig::builder_with_provider(nacre_http_client::crypto_provider().into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth();
     let config = Arc::new(config.with_single_cert(vec![identity.cert.der().clone()], key).unwrap());
     let (listener, (sender, requests)) = (TcpListener::bind("127.0.0.1:0").unwrap(), channel());
     let url = format!("https://{}", listener.local_addr().unwrap());
