@@ -22,8 +22,8 @@ pub fn nacre() -> PathBuf {
         return path.clone();
     }
     let test = std::env::current_exe().expect("a test has a path");
-    // target/release/deps/test -> target/release/nacre
-    let path = test.ancestors().nth(2).expect("a target directory").join("nacre");
+    // target/release/build/PACKAGE/HASH/out/test -> target/release/nacre
+    let path = test.ancestors().nth(5).expect("a target directory").join("nacre");
     assert!(
         path.exists(),
         "{} is missing: build it with 'cargo build -p nacre', in the profile of the tests",

@@ -66,9 +66,9 @@ fn a_setting_holds_or_is_refused_with_the_reason() {
 
 #[test]
 fn a_sweep_that_runs_out_of_time_fails() {
-    // Test programs are in `deps/`, beside the binary.
+    // Test programs are in `build/PACKAGE/HASH/out/`, beside the binary.
     let test = std::env::current_exe().expect("this test");
-    let output = std::process::Command::new(test.with_file_name("../nacre-sim"))
+    let output = std::process::Command::new(test.with_file_name("../../../../nacre-sim"))
         .args(["--seeds", "5", "--minutes", "0"])
         .output()
         .expect("the simulator starts");
