@@ -63,7 +63,8 @@ impl Acl {
         let (mut entries, mut tags, mut last) = (Vec::new(), 0, 0);
         while !bytes.is_empty() {
             let (tag, permissions) = (bytes.get_u16_le(), bytes.get_u16_le());
-            let id = Some(bytes.get_u32_le()).filter(|_| is_named(tag)).unwrap_or(NO_ID);
+            let stored_id = bytes.get_u32_le();
+            let id = if is_named(tag) { stored_id } else { NO_ID };
             let follows = if is_named(tag) { tag >= last && id != NO_ID } else { tag > last };
             if !tag.is_power_of_two() || tag > OTHER || permissions > 7 || !follows {
                 return None;

@@ -193,7 +193,7 @@ impl Ord for ObjectId {
         }
         // The lowest bit in which the hashes differ decides the order of the reversed hashes.
         let differing: u32 = self.hash ^ other.hash;
-        let lowest: u32 = differing & differing.wrapping_neg();
+        let lowest: u32 = differing.isolate_lowest_one();
         let by_place = (self.pool, self.hash & lowest).cmp(&(other.pool, other.hash & lowest));
         by_place.then_with(|| (self.names(), self.snap).cmp(&(other.names(), other.snap)))
     }

@@ -49,7 +49,7 @@ impl ImageDisks {
         // A shared device takes no lock before its first write, so the lock cannot show whether it
         // was taken over.
         let client = Client::of_node(&self.writers.machine);
-        let client = Some(client).filter(|_| ownership == Some(Ownership::Shared));
+        let client = (ownership == Some(Ownership::Shared)).then_some(client);
         let writers = self.writers.clone();
         let served = ServedImage::for_client(spec, image, ownership, writers, client.clone());
         let allowed = match &client {

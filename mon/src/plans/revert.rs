@@ -48,7 +48,7 @@ pub(crate) fn revert(
     }
     restore_rules(draft, context, &undo).map_err(refused)?;
     let wanted = restore_pgs(draft, &undo);
-    draft.targets = Some(wanted).filter(|_| !mutant!(RevertReplans));
+    draft.targets = (!mutant!(RevertReplans)).then_some(wanted);
     let usage = super::usage(draft.state, context);
     let targets = reachable_targets(draft, &usage).map_err(refused)?;
     let bytes = forecast::without_bound(draft, &usage, &targets, None)?.bytes;
@@ -145,7 +145,7 @@ fn restore_pgs(draft: &mut Draft<'_>, undo: &Undo) -> Targets {
         let pin = undo.pins.get(&old.as_u64()).filter(|pin| pin.is_users || old == pg);
         if pin != pins.get(&pg.as_u64()) {
             let Pin { upmap, is_users, items } = pin.cloned().unwrap_or_default();
-            let pairs = items.chunks_exact(2).map(|pair| (OsdId(pair[0]), OsdId(pair[1])));
+            let pairs = items.as_chunks().0.iter().map(|&[from, to]| (OsdId(from), OsdId(to)));
             draft.step.pg_upmap_items.insert(pg, pairs.collect());
             draft.step.pg_upmap.insert(pg, ids(&upmap));
             user_upmaps::mark(draft, pg, is_users);

@@ -12,7 +12,7 @@ pub(crate) fn expire(table: &mut Table<'_>, expire: &Expire) -> Result<Done> {
     table.header.admit(key)?;
     let expiring = Expiring::try_from(expire.expiring).map_err(|_| Reason::ConditionFailed)?;
     let is_unchecked = expiring == Expiring::Current && mutant!(ReplacedExpired);
-    let version = table.version(key, Some(expire.order).filter(|_| !is_unchecked))?;
+    let version = table.version(key, (!is_unchecked).then_some(expire.order))?;
     let version = version.ok_or(Reason::ConditionFailed)?;
     let current = table.object(key)?.map(|current| current.order);
     let is_due = match expiring {

@@ -103,7 +103,7 @@ impl Drill<'_> {
             self.cluster.as_client(client, async move |handle| {
                 let Ok(pool) = handle.pool(POOL).await else { return };
                 let pool = pool.with_timeout(Some(Duration::from_secs(1 + task as u64)));
-                for number in first + task as u64.. {
+                for number in first + task as u64..u64::MAX {
                     let (object, action) =
                         (format!("o{}", number % OBJECTS), Action::Append(number));
                     if UNITS.perform(&pool, &object, &action).await == Answer::Done {

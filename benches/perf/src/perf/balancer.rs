@@ -185,7 +185,7 @@ fn osdmaptool(map: &OsdMap, deviation: u32) -> anyhow::Result<OsdMap> {
             line.strip_prefix("ceph osd pg-upmap-items 1.").and_then(|rest| rest.split_once(' '));
         let (seed, osds) = item.with_context(|| format!("osdmaptool wrote '{line}'"))?;
         let osds: Vec<u32> = osds.split_whitespace().map(str::parse).collect::<Result<_, _>>()?;
-        let pairs = osds.chunks_exact(2).map(|pair| (OsdId(pair[0]), OsdId(pair[1])));
+        let pairs = osds.as_chunks().0.iter().map(|&[from, to]| (OsdId(from), OsdId(to)));
         step.pg_upmap_items
             .insert(PgId::new(PoolId(1), u32::from_str_radix(seed, 16)?), pairs.collect());
     }

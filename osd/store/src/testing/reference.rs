@@ -120,8 +120,9 @@ impl Reference {
             for extent in &share.extents {
                 let target = self.at(transaction, share.to);
                 target.reach(extent.offset, extent.length);
-                for at in extent.offset as usize..(extent.offset + extent.length) as usize {
-                    target.data[at] = source.get(at).copied().unwrap_or(0);
+                let bytes = target.data.iter_mut().enumerate();
+                for (at, byte) in bytes.skip(extent.offset as usize).take(extent.length as usize) {
+                    *byte = source.get(at).copied().unwrap_or(0);
                 }
             }
         }

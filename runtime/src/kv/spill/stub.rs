@@ -44,8 +44,10 @@ impl Stub {
         let body = covered.strip_prefix(MAGIC).filter(|body| body.len().is_multiple_of(16));
         let words = body.ok_or("has an unknown format")?.as_chunks::<8>().0;
         let mut pairs = words
-            .chunks_exact(2)
-            .map(|pair| (u64::from_le_bytes(pair[0]), u64::from_le_bytes(pair[1])));
+            .as_chunks()
+            .0
+            .iter()
+            .map(|&[first, second]| (u64::from_le_bytes(first), u64::from_le_bytes(second)));
         let (found, bytes) = pairs.next().ok_or("has an unknown format")?;
         if found != number {
             return Err("belongs to another table");

@@ -42,10 +42,11 @@ fn imports(path: &Path) -> Option<bool> {
     let content = |section: &[u8]| read(number(&section[24..32]), number(&section[32..40]));
     let header = read(0, 64).filter(|it| it.starts_with(b"\x7fELF\x02\x01"))?;
     let sections = read(number(&header[40..48]), number(&header[60..62]) * SECTION_HEADER_BYTES)?;
-    let mut sections = sections.chunks_exact(SECTION_HEADER_BYTES);
+    let mut sections = sections.as_chunks::<SECTION_HEADER_BYTES>().0.iter();
     let table = sections.clone().find(|section| number(&section[4..8]) == SHT_DYNSYM)?;
     let (symbols, names) = (content(table)?, content(sections.nth(number(&table[40..44]))?)?);
-    let undefined = symbols.chunks_exact(SYMBOL_BYTES).filter(|symbol| symbol[6..8] == [0, 0]);
+    let undefined =
+        symbols.as_chunks::<SYMBOL_BYTES>().0.iter().filter(|symbol| symbol[6..8] == [0, 0]);
     let mut imported = undefined.filter_map(|symbol| names.get(number(&symbol[..4])..));
     Some(imported.any(|name| MANGLED.iter().any(|prefix| name.starts_with(prefix))))
 }
