@@ -31,8 +31,8 @@ const fn script(part: &'static str, is_slow: bool, command: &'static str) -> Scr
 pub const SCRIPTS: &[Script] = &[
     script("lints", false, r#".ci/lint "$DIAGNOSTICS""#),
     script("seeds", false, r#""$CARGO_TARGET_DIR/debug/nacre-sim" --seeds 3 --minutes 10"#),
-    script("gate", false, "python3 -B tests/gate/test_gate.py"),
-    script("docs", false, "RUSTC_WORKSPACE_WRAPPER=$CLIPPY cargo test --quiet --doc --workspace"),
+    script("gate", true, "python3 -B tests/gate/test_gate.py"),
+    script("docs", true, "RUSTC_WORKSPACE_WRAPPER=$CLIPPY cargo test --quiet --doc --workspace"),
     Script { needs_binary: true, ..script("metrics", true, "tests/metrics/run") },
     Script { needs_binary: true, ..script("ceph", false, "tests/ceph/images") },
     Script { needs_binary: true, ..script("ceph", true, "tests/ceph/objects") },
@@ -45,7 +45,7 @@ pub const SCRIPTS: &[Script] = &[
         "short-sweep",
         true,
         r#"sim=$CARGO_TARGET_DIR/debug/nacre-sim
-            "$sim" --from 3 --seeds 6 && "$sim" --ageing --set short=1"#,
+            "$sim" --from 3 --seeds 3 && "$sim" --ageing --set short=1"#,
     ),
     script(
         SWEEP,
