@@ -37,6 +37,8 @@ const PACKETS_PER_TURN: usize = 32;
 /// it.
 const DISK_SILENCE_MAX: Duration = Duration::from_secs(30);
 const DISK_LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The messenger shares the thread. After steps of this long it gets its turn, however few they were.
+const SOCKETS_LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// What an OSD's driver works with, besides the machine.
 pub struct OsdParts<'a> {
@@ -97,8 +99,15 @@ impl<M: Machine<Event = OsdEvent, Effect = OsdEffect>> Driver<'_, '_, M> {
     async fn run(&mut self, mut alarm: Alarm) -> Ended {
         let mut next_look: Instant = self.parts.clock.now() + DISK_LOOK_EVERY;
         self.tick();
-        let mut turns = 0;
+        let (mut turns, mut next_yield) = (0, Instant::ZERO);
         loop {
+            // A unit of background work can take as long as thousands of requests, and on a fast disk
+            // the next one is ready without a wait. Heartbeats would starve behind a series of them.
+            if self.now >= next_yield {
+                tokio::task::yield_now().await;
+                next_yield = self.parts.clock.now() + SOCKETS_LOOK_EVERY;
+            }
+
             let busy = self.turn();
             if let Some(ended) = self.ended.take() {
                 return ended;

@@ -12,8 +12,10 @@ use nacre_store::{ObjectStore, Store, StoreConfig, StoreEvent};
 use nacre_types::{Epoch, Instant, Machine, ObjectId, OsdId, Outbox, PgId, PoolId, RequestId};
 use nacre_wire::messages::{Ping, RepOpReply};
 use nacre_wire::{Address, Data, Message, Packet, SessionId, Transaction};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::rc::Rc;
 
 const WRITES: u64 = 3000;
 const IN_FLIGHT: u64 = 32;
@@ -129,10 +131,7 @@ fn open(dir: &Path) -> OpenedOsd {
     open_osd(dir, None, &KvConfig::default(), StoreConfig::default()).unwrap()
 }
 
-#[test]
-fn acknowledged_writes_are_there_after_a_restart() {
-    let dir = tempfile::tempdir().unwrap();
-    let dir = dir.path().join("osd.0");
+fn format(dir: &Path) {
     let options = FormatOsd {
         fsid: "cluster-1".into(),
         osd: OsdId(0),
@@ -144,7 +143,64 @@ fn acknowledged_writes_are_there_after_a_restart() {
         journal_bytes: 4 << 20,
         discard: true,
     };
-    format_osd(&dir, &options, &KvConfig::default()).unwrap();
+    format_osd(dir, &options, &KvConfig::default()).unwrap();
+}
+
+/// Is always due, and takes long for each step.
+struct Busy(Rc<Cell<u32>>);
+
+impl Machine for Busy {
+    type Event = OsdEvent;
+    type Effect = OsdEffect;
+
+    fn step(&mut self, _: Instant, event: OsdEvent, out: &mut Outbox<OsdEffect>) {
+        if matches!(event, OsdEvent::Stop) {
+            out.push(OsdEffect::Stopped { reason: "asked to".into(), failed: false });
+        }
+        self.0.set(self.0.get() + 1);
+        std::thread::sleep(std::time::Duration::from_millis(15));
+    }
+
+    fn next_deadline(&self) -> Option<Instant> {
+        Some(Instant::ZERO)
+    }
+}
+
+#[test]
+fn other_tasks_run_between_long_steps() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path().join("osd.0");
+    format(&dir);
+
+    let test = async {
+        let messenger = bind(&ClusterCa::create("cluster-1").unwrap(), "osd.0");
+        let opened = open(&dir);
+        let (mut disk, mut flushes) = (DiskRing::start(opened.disk).unwrap(), opened.flushes);
+        let clock = Clock::start();
+        let parts =
+            OsdParts { clock, messenger: &messenger, disk: &mut disk, flushes: &mut flushes };
+
+        let steps = Rc::new(Cell::new(0));
+        let mut busy = Busy(steps.clone());
+        let other = tokio::task::spawn_local(async move {
+            for _ in 0..10 {
+                tokio::task::yield_now().await;
+            }
+            steps.get()
+        });
+        let mut seen = 0;
+        run_osd(&mut busy, parts, async { seen = other.await.unwrap() }).await;
+        seen
+    };
+    let steps = block_on(test).unwrap();
+    assert!((1..40).contains(&steps), "another task got ten turns in {steps} steps");
+}
+
+#[test]
+fn acknowledged_writes_are_there_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path().join("osd.0");
+    format(&dir);
     let test = async {
         let ca = ClusterCa::create("cluster-1").unwrap();
         let messenger = bind(&ca, "osd.0");
