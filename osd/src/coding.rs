@@ -114,6 +114,10 @@ impl Pg {
         self.coding.epoch = ctx.epoch();
 
         let rules = Rules::of(&ctx.map, self.id);
+        if rules.is_none() {
+            self.scrub_without_shards(ctx);
+        }
+
         let is_same_run = |(&osd, &since)| up_since(&ctx.map, osd) == since;
         if rules == self.coding.rules && self.coding.holders.iter().all(is_same_run) {
             return;
@@ -137,7 +141,6 @@ impl Pg {
 
         coding.too_full = None;
         coding.backlog.retry_rescues();
-        coding.wants_deep_survey &= rules.is_some();
         coding.rules = rules;
         coding.wake(ctx.now);
         self.recovery_changed(ctx);

@@ -148,6 +148,16 @@ impl Pg {
         self.coding.wake(ctx.now);
     }
 
+    /// The pool has lost its last shard. A deep scrub that was yet to read them has not counted, so a
+    /// requested one starts over. A scheduled one is still due.
+    pub(super) fn scrub_without_shards(&mut self, ctx: &mut PgContext<'_>) {
+        (self.coding.wants_deep_survey, self.coding.owes_deep_survey) = (false, false);
+        if std::mem::take(&mut self.coding.is_deep_ordered) {
+            self.scrub.want(ctx.now, true, false);
+            self.kick(ctx);
+        }
+    }
+
     /// An OSD that is no target says that it has shards. If no map names them, a survey would not
     /// ask it otherwise.
     pub(crate) fn on_stray_shards(&mut self, ctx: &mut PgContext<'_>, osd: OsdId) {
