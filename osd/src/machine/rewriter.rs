@@ -48,6 +48,8 @@ const CLAIM: (PgId, Task) = (OSD_META, Task::Rewrite);
 pub(crate) struct Rewriter {
     /// The PG that is being walked, and the last object that was looked at up to an offset.
     walk: Option<Walk>,
+    /// The PG whose walk began last.
+    last_pg: Option<PgId>,
     /// A read or a commit is under way.
     is_busy: bool,
     /// The window that is being rewritten.
@@ -172,15 +174,27 @@ impl<S: ObjectStore> Osd<S> {
         }
     }
 
+    /// Takes the nominated PGs in a circle. On a large disk, the first ones are nominated again
+    /// before the last have had their turn.
+    fn next_pg(&mut self) -> Option<PgId> {
+        let (nominated, last) = (&self.core.shared.fragmented, self.core.rewriter.last_pg);
+        let id = nominated.iter().copied().min_by_key(|&id| (Some(id) <= last, id))?;
+
+        self.core.shared.fragmented.remove(&id);
+        self.core.rewriter.last_pg = Some(id);
+        Some(id)
+    }
+
     /// Runs one unit, if the budget admits it.
     pub(super) fn rewrite_turn(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
-        let core = &mut self.core;
-        if core.rewriter.is_busy || matches!(core.phase, Phase::Stopping(_) | Phase::Stopped) {
+        let is_stopping = matches!(self.core.phase, Phase::Stopping(_) | Phase::Stopped);
+        if self.core.rewriter.is_busy || is_stopping {
             return;
         }
-        if core.rewriter.walk.is_none() {
-            core.rewriter.walk = core.shared.fragmented.pop_first().map(|pg| (pg, None));
+        if self.core.rewriter.walk.is_none() {
+            self.core.rewriter.walk = self.next_pg().map(|pg| (pg, None));
         }
+        let core = &mut self.core;
         if core.rewriter.walk.is_none() {
             core.rewriter.is_ordered = false;
             return;
@@ -312,3 +326,6 @@ impl<S: ObjectStore> Osd<S> {
         self.rewrite_turn(now, out);
     }
 }
+
+#[cfg(test)]
+mod tests;
