@@ -149,13 +149,17 @@ impl<S: ObjectStore> Osd<S> {
         let soon = COMPRESS_PERIOD_NEARFULL + Duration::from_secs(objects / OBJECTS_PER_SECOND);
         let period = if self.is_nearfull() { soon.min(COMPRESS_PERIOD) } else { COMPRESS_PERIOD };
         let before = std::mem::take(&mut self.core.rewriter.compressed);
+
+        // An order ends only when no PG is nominated, so the period begins after it.
+        let is_ordered = self.core.rewriter.is_ordered;
         for &id in self.pgs.keys() {
             let Some(with) = self.algorithm_of(id) else { continue };
-            let last = before.get(&id).filter(|last| last.1 == with && now < last.0 + period);
+            let last = before.get(&id).map(|&last| if is_ordered { (now, last.1) } else { last });
+            let last = last.filter(|last| last.1 == with && now < last.0 + period);
             if last.is_none() {
                 self.core.shared.fragmented.insert(id);
             }
-            self.core.rewriter.compressed.insert(id, last.copied().unwrap_or((now, with)));
+            self.core.rewriter.compressed.insert(id, last.unwrap_or((now, with)));
         }
     }
 

@@ -1,9 +1,11 @@
 //! The order in which PGs are walked.
 
+use super::COMPRESS_PERIOD;
 use crate::Osd;
 use crate::objects::ops::testing::ModelStore;
-use crate::testing::{Cluster, PG, object};
-use nacre_types::OsdId;
+use crate::testing::{Cluster, PG, POOL, object};
+use nacre_maps::Pool;
+use nacre_types::{OsdId, Outbox};
 
 const OSD: OsdId = OsdId(0);
 
@@ -21,6 +23,11 @@ fn osd(c: &mut Cluster) -> &mut Osd<ModelStore> {
     c.osds.get_mut(&OSD).unwrap()
 }
 
+fn compressed(mut pool: Pool) -> Pool {
+    pool.options.insert(Pool::COMPRESSION_MODE.into(), "aggressive".into());
+    pool
+}
+
 #[test]
 fn a_pg_that_is_nominated_again_does_not_keep_the_others_back() {
     let mut c = cluster(4);
@@ -32,4 +39,24 @@ fn a_pg_that_is_nominated_again_does_not_keep_the_others_back() {
         c.turn();
     }
     assert!(osd(&mut c).core.shared.fragmented.iter().all(|&id| id == PG));
+}
+
+#[test]
+fn an_order_that_outlasts_the_period_of_compression_ends() {
+    let mut c = cluster(4);
+    c.change(|map, step| {
+        step.pools.insert(POOL, Some(compressed(map.pool(POOL).unwrap().clone())));
+    });
+    c.wait(30);
+
+    let now = c.now;
+    osd(&mut c).order_rewrite(now, &mut Outbox::new());
+    let left = osd(&mut c).core.shared.fragmented.clone();
+    assert!(left.len() < 4);
+    osd(&mut c).nominate_compressed(now + COMPRESS_PERIOD);
+    assert_eq!(osd(&mut c).core.shared.fragmented, left);
+
+    c.run_until("the order is carried out", |c| c.osds[&OSD].defragmenting().pgs == 0);
+    osd(&mut c).nominate_compressed(now + COMPRESS_PERIOD * 2);
+    assert_eq!(osd(&mut c).core.shared.fragmented.len(), 4);
 }
