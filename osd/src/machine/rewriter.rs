@@ -144,6 +144,10 @@ impl<S: ObjectStore> Osd<S> {
         used >= self.core.maps.current().ratios().nearfull_permille
     }
 
+    fn frees_needed_space(&self, pg: PgId) -> bool {
+        self.algorithm_of(pg).is_some() && self.is_nearfull()
+    }
+
     fn nominate_compressed(&mut self, now: Instant) {
         let objects: u64 = self.pgs.values().map(|pg| pg.info.objects).sum();
         let soon = COMPRESS_PERIOD_NEARFULL + Duration::from_secs(objects / OBJECTS_PER_SECOND);
@@ -179,10 +183,11 @@ impl<S: ObjectStore> Osd<S> {
     }
 
     /// Takes the nominated PGs in a circle. On a large disk, the first ones are nominated again
-    /// before the last have had their turn.
+    /// before the last have had their turn. Those that free needed space come first.
     fn next_pg(&mut self) -> Option<PgId> {
         let (nominated, last) = (&self.core.shared.fragmented, self.core.rewriter.last_pg);
-        let id = nominated.iter().copied().min_by_key(|&id| (Some(id) <= last, id))?;
+        let rank = |&id: &PgId| (!self.frees_needed_space(id), Some(id) <= last, id);
+        let id = nominated.iter().copied().min_by_key(rank)?;
 
         self.core.shared.fragmented.remove(&id);
         self.core.rewriter.last_pg = Some(id);
@@ -198,20 +203,19 @@ impl<S: ObjectStore> Osd<S> {
         if self.core.rewriter.walk.is_none() {
             self.core.rewriter.walk = self.next_pg().map(|pg| (pg, None));
         }
-        let core = &mut self.core;
-        if core.rewriter.walk.is_none() {
-            core.rewriter.is_ordered = false;
-            return;
-        }
-        // Compression is urgent where it frees space that is needed.
-        let pg = core.rewriter.walk.as_ref().map(|(id, _)| *id);
-        let is_ordered = core.rewriter.is_ordered
-            || pg.and_then(|id| self.algorithm_of(id)).is_some() && self.is_nearfull();
-        let mut ctx = self.core.ctx(now, out);
-        let (Admission::Now(_), wall_ms) = (ctx.admit(CLAIM.0, CLAIM.1, is_ordered), ctx.wall_ms)
-        else {
+        let Some(pg) = self.core.rewriter.walk.as_ref().map(|(id, _)| *id) else {
+            self.core.rewriter.is_ordered = false;
             return;
         };
+
+        let is_ordered = self.core.rewriter.is_ordered || self.frees_needed_space(pg);
+        let mut ctx = self.core.ctx(now, out);
+        let (admission, wall_ms) = (ctx.admit(CLAIM.0, CLAIM.1, is_ordered), ctx.wall_ms);
+        match admission {
+            Admission::Now(_) => {}
+            Admission::Queued => return,
+            Admission::Deferred(_) => return self.yield_walk(pg),
+        }
 
         let cold_before_ms = if is_ordered { u64::MAX } else { wall_ms.saturating_sub(COLD_MS) };
         let walk = self.core.rewriter.walk.clone();
@@ -234,6 +238,14 @@ impl<S: ObjectStore> Osd<S> {
                 self.core.rewriter.walk = None;
                 self.end_rewrite_unit(now, out);
             }
+        }
+    }
+
+    /// A walk that waits in a pause starts over later, if it would keep back a PG that must not wait.
+    fn yield_walk(&mut self, pg: PgId) {
+        if self.core.shared.fragmented.iter().any(|&id| self.frees_needed_space(id)) {
+            self.core.shared.fragmented.insert(pg);
+            self.core.rewriter.walk = None;
         }
     }
 

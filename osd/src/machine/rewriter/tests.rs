@@ -5,7 +5,7 @@ use crate::Osd;
 use crate::objects::ops::testing::ModelStore;
 use crate::testing::{Cluster, PG, POOL, object};
 use nacre_maps::Pool;
-use nacre_types::{OsdId, Outbox};
+use nacre_types::{OsdId, Outbox, PgId, PoolId};
 
 const OSD: OsdId = OsdId(0);
 
@@ -59,4 +59,24 @@ fn an_order_that_outlasts_the_period_of_compression_ends() {
     c.run_until("the order is carried out", |c| c.osds[&OSD].defragmenting().pgs == 0);
     osd(&mut c).nominate_compressed(now + COMPRESS_PERIOD * 2);
     assert_eq!(osd(&mut c).core.shared.fragmented.len(), 4);
+}
+
+#[test]
+fn a_paused_walk_does_not_keep_a_nearly_full_osd_from_compressing() {
+    let mut c = cluster(1);
+    c.disk(OSD).total_bytes = 2200;
+    osd(&mut c).core.shared.budget.hours.paused_until_ms = 9_999_999_999_000;
+    osd(&mut c).core.shared.fragmented.insert(PG);
+    c.run_until("the walk has begun", |c| c.osds[&OSD].core.rewriter.walk.is_some());
+
+    let other = PgId::new(PoolId(2), 0);
+    c.change(|_, step| {
+        step.pools.insert(other.pool, Some(compressed(Pool::new("q", 1, 1, 1, 0, step.epoch))));
+    });
+    c.run_until("the compressed PG has been walked, and the first one waits again", |c| {
+        let core = &c.osds[&OSD].core;
+        core.rewriter.compressed.contains_key(&other)
+            && core.shared.fragmented.is_empty()
+            && core.rewriter.walk == Some((PG, None))
+    });
 }
