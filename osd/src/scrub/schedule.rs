@@ -10,7 +10,7 @@ impl Pg {
     /// Whether a scrub ignores pauses and permitted hours.
     pub(super) fn scrub_is_urgent(&self, ctx: &PgContext<'_>, deep: bool) -> bool {
         // Errors count only at the end of a scrub, and until then a bad replica may serve reads.
-        let has_errors = self.scrub.run().is_some_and(|run| run.errors > 0);
+        let has_errors = self.scrub.has_uncounted_errors();
         self.scrub.is_ordered() || has_errors || self.scrub_is_overdue(ctx, deep)
     }
 

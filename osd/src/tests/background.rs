@@ -231,6 +231,21 @@ fn a_scrub_that_has_found_an_error_finishes_in_a_pause() {
 }
 
 #[test]
+fn a_scrub_that_has_found_an_error_starts_over_in_a_pause() {
+    let mut c = Cluster::new(3, 3, 1);
+    write_clones(&mut c, 320, &[]);
+    let primary = c.primary(PG);
+    let (damaged, restarted) = (OsdId((primary.0 + 1) % 3), OsdId((primary.0 + 2) % 3));
+    c.disk(damaged).objects.pop_first();
+    begin_scheduled_scrub(&mut c);
+    pause(&mut c, 2, true);
+
+    c.kill(restarted);
+    c.start(restarted);
+    c.run_until("it ends", |c| has_logged(c, "scrub found 1 errors"));
+}
+
+#[test]
 fn a_suspended_scrub_obeys_the_flags_and_is_no_order_to_the_next_primary() {
     for moves in [false, true] {
         let mut c = Cluster::new(3, 3, 1);

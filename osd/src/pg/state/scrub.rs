@@ -348,6 +348,11 @@ impl Scrub {
         self.found.insert(object.hash);
     }
 
+    /// Whether a scrub has found damage and has not ended yet, even if it has to start over.
+    pub(crate) fn has_uncounted_errors(&self) -> bool {
+        !self.found.is_empty()
+    }
+
     /// Whether there are errors, and only another deep scrub can tell of which objects.
     pub(crate) fn has_nameless_errors(&self) -> bool {
         self.errors > 0 && self.damaged.is_none()
