@@ -39,6 +39,7 @@ pub fn run(context: &Context, osd: OsdId, waits: bool) -> anyhow::Result<()> {
         }
         progress.rewritten_bytes =
             progress.rewritten_bytes.saturating_sub(work.defragmenting.rewritten_bytes);
+        progress.errors = progress.errors.saturating_sub(work.defragmenting.errors);
         Ok(progress)
     })?;
 
@@ -46,5 +47,9 @@ pub fn run(context: &Context, osd: OsdId, waits: bool) -> anyhow::Result<()> {
         0 => format!("{osd} has rewritten {}", human_bytes(progress.rewritten_bytes)),
         pgs => format!("{osd} defragments {}: see `nacre background status`", count_pgs(pgs)),
     });
+    ensure!(
+        progress.errors == 0,
+        "{osd} has left damaged data as it is: repair the PGs that `nacre log` names, and repeat the command"
+    );
     Ok(())
 }

@@ -59,6 +59,10 @@ pub(crate) struct Rewriter {
     fetching: Fetching,
     /// An administrator waits, so neither a pause nor recent writes count.
     is_ordered: bool,
+    /// How often damage has kept the walk from data since the OSD started.
+    errors: u64,
+    /// The cluster log has a line about damage in the current walk.
+    has_reported: bool,
     /// When each PG of a compressed pool was last nominated, and for which algorithm.
     compressed: BTreeMap<PgId, (Instant, Algorithm)>,
     next_look: Instant,
@@ -128,7 +132,8 @@ impl<S: ObjectStore> Osd<S> {
         let coded = self.pgs.values().filter(|pg| pg.is_defragmenting_stripes(map));
         let further = coded.filter(|pg| !shared.fragmented.contains(&pg.id)).count() as u64;
         let pgs = (self.pgs_to_walk() + further).min(self.pgs.len().max(1) as u64);
-        Defragmenting { pgs, rewritten_bytes: shared.defragmented_bytes }
+        let errors = self.core.rewriter.errors;
+        Defragmenting { pgs, rewritten_bytes: shared.defragmented_bytes, errors }
     }
 
     fn algorithm_of(&self, pg: PgId) -> Option<Algorithm> {
@@ -191,6 +196,7 @@ impl<S: ObjectStore> Osd<S> {
 
         self.core.shared.fragmented.remove(&id);
         self.core.rewriter.last_pg = Some(id);
+        self.core.rewriter.has_reported = false;
         Some(id)
     }
 
@@ -232,13 +238,26 @@ impl<S: ObjectStore> Osd<S> {
         match self.start_window(cold_before_ms) {
             Ok(true) => self.core.rewriter.is_busy = true,
             Ok(false) => self.end_rewrite_unit(now, out),
-            // Scrub reports the damage, and the rest of the PG waits for its next nomination.
             Err(error) => {
-                self.core.log(out, LogLevel::Warning, format!("a PG is not defragmented: {error}"));
-                self.core.rewriter.walk = None;
+                self.report_rewrite_error(pg, &error, out);
                 self.end_rewrite_unit(now, out);
             }
         }
+    }
+
+    /// One line for each walk is enough, because a repair covers the whole PG.
+    fn report_rewrite_error(&mut self, pg: PgId, error: &StoreError, out: &mut Outbox<OsdEffect>) {
+        if matches!(error, StoreError::NoSpace | StoreError::NotFound { .. }) {
+            return;
+        }
+        self.core.rewriter.errors += 1;
+        if std::mem::replace(&mut self.core.rewriter.has_reported, true) {
+            return;
+        }
+
+        let text = format!("PG {pg}: a rewrite cannot read: {error}; run `nacre pg repair {pg}`");
+        self.log_to_cluster(text.clone(), out);
+        self.core.log(out, LogLevel::Error, text);
     }
 
     /// A walk that waits in a pause starts over later, if it would keep back a PG that must not wait.
@@ -249,7 +268,8 @@ impl<S: ObjectStore> Osd<S> {
         }
     }
 
-    /// Searches on from the last place. True if the store has begun to read a window.
+    /// Searches on from the last place. True if the store has begun to read a window. After an error,
+    /// the walk goes on behind the damaged object, or with the next PG if this one cannot be listed.
     fn start_window(&mut self, cold_before_ms: u64) -> Result<bool, StoreError> {
         let Some((id, last)) = self.core.rewriter.walk.take() else { return Ok(false) };
         let (with, core) = (self.algorithm_of(id), &mut self.core);
@@ -262,11 +282,11 @@ impl<S: ObjectStore> Osd<S> {
 
         for object in &objects {
             let offset = last.as_ref().filter(|last| last.0 == *object).map_or(0, |last| last.1);
-            if !is_cold(&core.store, object, cold_before_ms)? {
+            core.rewriter.walk = Some((id, Some((object.clone(), PASSED))));
+            if offset == PASSED || !is_cold(&core.store, object, cold_before_ms)? {
                 continue;
             }
             let Some(window) = core.store.find_scattered(object, offset, with)? else {
-                let with = with.filter(|_| offset != PASSED);
                 with.map_or(Ok(()), |with| core.store.mark_compressed(object, with))?;
                 continue;
             };
@@ -281,8 +301,9 @@ impl<S: ObjectStore> Osd<S> {
             return has_begun;
         }
 
-        let next = objects.get(OBJECTS_PER_UNIT - 1).map(|object| (object.clone(), PASSED));
-        core.rewriter.walk = next.map(|next| (id, Some(next)));
+        if objects.len() < OBJECTS_PER_UNIT {
+            core.rewriter.walk = None;
+        }
         Ok(false)
     }
 
@@ -293,14 +314,11 @@ impl<S: ObjectStore> Osd<S> {
         result: Result<Data, StoreError>,
         out: &mut Outbox<OsdEffect>,
     ) {
-        if let Err(error @ (StoreError::Checksum { .. } | StoreError::Disk(_))) = &result
+        if let Err(error) = &result
             && let Some(pg) =
                 self.core.rewriter.window.as_ref().and_then(|it| self.map().object_pg(&it.0))
         {
-            let text =
-                format!("PG {pg}: a rewrite cannot read: {error}; run `nacre pg repair {pg}`");
-            self.log_to_cluster(text.clone(), out);
-            self.core.log(out, LogLevel::Error, text);
+            self.report_rewrite_error(pg, error, out);
         }
         self.core.rewriter.read = result.ok();
         self.finish_window(now, out);

@@ -80,3 +80,15 @@ fn a_paused_walk_does_not_keep_a_nearly_full_osd_from_compressing() {
             && core.rewriter.walk == Some((PG, None))
     });
 }
+
+#[test]
+fn the_walk_goes_on_behind_a_damaged_object_and_counts_it() {
+    let mut c = cluster(1);
+    let damaged = c.disk(OSD).objects.values_mut().step_by(50);
+    damaged.for_each(|it| it.attrs.values_mut().for_each(|value| *value = vec![0xff; 3].into()));
+
+    let now = c.now;
+    osd(&mut c).order_rewrite(now, &mut Outbox::new());
+    c.run_until("the order is carried out", |c| c.osds[&OSD].defragmenting().pgs == 0);
+    assert_eq!(c.osds[&OSD].defragmenting().errors, 4);
+}

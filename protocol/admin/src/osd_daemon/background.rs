@@ -69,6 +69,9 @@ pub struct Defragmenting {
     pub pgs: u64,
     /// Since the OSD started.
     pub rewritten_bytes: u64,
+    /// How often it has met damaged data since it started.
+    #[serde(default)]
+    pub errors: u64,
 }
 
 /// A scrub that has begun.
