@@ -2,12 +2,12 @@
 //! Also that the checks of a coded PG notice a broken state.
 
 use super::background::pause;
-use crate::objects::stripes;
+use crate::objects::stripes::{self, Plan, Pressure, Rules, Sharers, Situation};
 use crate::pg::Pg;
 use crate::pg::state::coding::{Batch, BatchStage, CallFor, HeldShard, JobStage, Owner, Upload};
 use crate::testing::{Cluster, PG, POOL, object};
 use nacre_erasure::{Shard, shard_object};
-use nacre_maps::{Flag, Pool};
+use nacre_maps::{Flag, Pool, WEIGHT_OUT};
 use nacre_types::{EVersion, Instant, PoolId};
 use nacre_wire::Data;
 use nacre_wire::op::{Empty, ObjectOpKind};
@@ -161,6 +161,49 @@ fn a_damaged_object_holds_back_only_its_own_coding() {
     c.op(&object("good"), vec![ObjectOpKind::Remove(Empty {})], Data::default());
     c.wait(10);
     assert_eq!(shards(&c, "bad"), []);
+}
+
+/// The jobs that the primary would plan for these objects.
+fn planned(
+    c: &Cluster,
+    (rules, sharers): (&Rules, &Sharers),
+    lost: &[u64],
+    pressure: Pressure,
+) -> Vec<Plan> {
+    let situation = Situation {
+        lost,
+        tried: &[],
+        members: c.map.pg_members(PG),
+        pressure,
+        may_share: true,
+        defragment_before_ms: None,
+    };
+    stripes::plans(c.osds[&c.primary(PG)].store(), &c.map, rules, sharers, &situation).unwrap()
+}
+
+#[test]
+fn a_damaged_stripe_does_not_wait_for_a_holder_that_is_out() {
+    let mut c = coded(1);
+    c.write(&object("o"), 0, vec![1; BYTES]);
+    let sharers = Sharers::load(c.osds[&c.primary(PG)].store(), POOL, object("o").hash).unwrap();
+    let all = shards(&c, "o");
+    let is_rescued = |c: &Cluster, lost: &[u64], pressure| {
+        let plans = planned(c, (&Rules::of(&c.map, PG).unwrap(), &sharers), lost, pressure);
+        plans.iter().any(|plan| matches!(plan, Plan::Recode(recode) if recode.is_rescue))
+    };
+
+    let (damaged, dead) = ([all[0].id], all[2].holder());
+    c.kill(dead);
+    assert!(!is_rescued(&c, &damaged, Pressure::default()));
+
+    c.change(|map, step| step.osd_mut(map, dead).unwrap().weight = WEIGHT_OUT);
+    assert!(is_rescued(&c, &damaged, Pressure::default()));
+    assert!(!is_rescued(&c, &damaged, Pressure::MAX));
+
+    // An outage of two holders would have it copy a part of every stripe.
+    c.kill(all[1].holder());
+    c.change(|map, step| step.osd_mut(map, all[1].holder()).unwrap().weight = WEIGHT_OUT);
+    assert!(!is_rescued(&c, &[], Pressure::default()));
 }
 
 /// Runs until the primary of the only PG is in some state, and returns that PG.

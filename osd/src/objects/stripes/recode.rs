@@ -223,10 +223,14 @@ impl Planner<'_> {
     /// The rescue of a stripe with too few intact shards. It waits for holders that may return,
     /// because a repair then needs much less space.
     pub fn rescue(&self, shared: &Shared<'_>) -> Option<Recode> {
-        let is_away = |shard: &Shard| {
-            self.map.osd(shard.holder()).is_some_and(|it| !it.up && OsdInfo::may_return(it))
-        };
-        if shared.stripe.shards.iter().any(is_away) {
+        // A dead disk is marked out, but may never be declared lost. If only damage on the other
+        // holders prevents the rebuild of its shard, the intact rows must not wait for that.
+        let Stripe { k, shards, .. } = &shared.stripe;
+        let up = shards.iter().filter(|shard| self.map.is_up(shard.holder())).count();
+        let may_go_ahead = up >= *k && !self.situation.pressure.is_tight;
+
+        let is_awaited = |osd: &OsdInfo| osd.may_return() && (osd.is_in() || !may_go_ahead);
+        if shards.iter().filter_map(|shard| self.map.osd(shard.holder())).any(is_awaited) {
             return None;
         }
 
