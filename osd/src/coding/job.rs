@@ -226,6 +226,10 @@ impl Pg {
             }
             // This copy may be the wrong one, and a recode would put it in place of all others.
             if self.scrub.doubts(hash) {
+                // Blocks without parity must not wait for the next scheduled scrub to clear them.
+                if recode.is_rescue && self.scrub.has_nameless_errors() && !self.scrub.is_busy() {
+                    self.scrub.want(ctx.now, true, false);
+                }
                 return false;
             }
         }

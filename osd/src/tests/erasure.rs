@@ -163,6 +163,21 @@ fn a_damaged_object_holds_back_only_its_own_coding() {
     assert_eq!(shards(&c, "bad"), []);
 }
 
+#[test]
+fn a_rescue_requests_the_scrub_that_it_waits_for() {
+    let mut c = coded(1);
+    c.write(&object("o"), 0, vec![1; BYTES]);
+    let primary = c.primary(PG);
+    for shard in shards(&c, "o").iter().filter(|shard| shard.holder() != primary) {
+        c.disk(shard.holder()).objects.retain(|object, _| object.pool != SHARDS);
+    }
+
+    // A primary that has restarted knows only the counts.
+    primary_when(&mut c, "it is active", Pg::is_active).scrub.adopt_errors(u64::MAX, 1, 1);
+    c.admin(PG, "scrub");
+    primary_when(&mut c, "a deep scrub has ended", |pg| !pg.scrub.has_nameless_errors());
+}
+
 /// The jobs that the primary would plan for these objects.
 fn planned(
     c: &Cluster,
