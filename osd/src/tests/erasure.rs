@@ -6,7 +6,7 @@ use crate::objects::stripes::{self, Plan, Pressure, Rules, Sharers, Situation};
 use crate::pg::Pg;
 use crate::pg::state::coding::{Batch, BatchStage, CallFor, HeldShard, JobStage, Owner, Upload};
 use crate::testing::{Cluster, PG, POOL, object};
-use nacre_erasure::{Shard, shard_object};
+use nacre_erasure::{Blocks, Shard, Stripe, StripeMap, shard_object};
 use nacre_maps::{Flag, Pool, WEIGHT_OUT};
 use nacre_types::{EVersion, Instant, PoolId};
 use nacre_wire::Data;
@@ -219,6 +219,23 @@ fn a_damaged_stripe_does_not_wait_for_a_holder_that_is_out() {
     c.kill(all[1].holder());
     c.change(|map, step| step.osd_mut(map, all[1].holder()).unwrap().weight = WEIGHT_OUT);
     assert!(!is_rescued(&c, &[], Pressure::default()));
+}
+
+#[test]
+fn a_full_pool_frees_a_dead_stripe_beside_one_that_would_grow_as_replicas() {
+    let c = coded(1);
+    let rules = Rules { profile: None, ..Rules::of(&c.map, PG).unwrap() };
+    let stripe = |first_id: u64, blocks: Blocks, used: Blocks| {
+        let shards = (first_id..).zip(&rules.targets);
+        let shards = shards.map(|(id, osd)| Shard { id, osd: osd.0, digest: 0 }).collect();
+        Stripe { window: 0, k: 2, blocks, used, shards }
+    };
+    let dead = stripe(10, Blocks::of(0..100), Blocks::of(0..10));
+    let live = stripe(20, Blocks::of(100..1000), Blocks::of(100..1000));
+    let sharers = Sharers(vec![(object("o"), StripeMap { stripes: vec![dead, live] })]);
+
+    let plans = planned(&c, (&rules, &sharers), &[], Pressure::MAX);
+    assert!(plans.iter().any(|plan| plan.gain_bytes() > 0), "{plans:?}");
 }
 
 /// Runs until the primary of the only PG is in some state, and returns that PG.

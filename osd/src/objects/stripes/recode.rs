@@ -202,6 +202,12 @@ impl Planner<'_> {
             stripes.retain(is_unshared);
         }
 
+        // Nor must those that grow by their conversion, because the job would then free nothing.
+        let frees = |shared: &&Shared<'_>| self.alone(shared, profile).gain_bytes() > 0;
+        if pressure.is_tight && stripes.iter().any(frees) {
+            stripes.retain(|shared| shared.stripe.has_profile(rules.profile) || frees(shared));
+        }
+
         let mut due = Candidates { map, rules, recodes: BTreeMap::new() };
         stripes.into_iter().for_each(|shared| due.add_stripe(shared));
         if profile.is_some() {
