@@ -1,6 +1,8 @@
 //! How much more a pool can store.
 
+use crate::balancer::Usage;
 use crate::leader::Memory;
+use crate::placement::osds_of_rule;
 use nacre_maps::{OsdMap, Pool};
 use nacre_types::{OsdId, PgId, PoolId};
 use std::collections::BTreeMap;
@@ -9,7 +11,12 @@ use std::collections::BTreeMap;
 const CODING_PERMILLE: u32 = 10;
 
 /// What clients can still write, once the pool's conversion and rebuilds have ended.
-pub(super) fn free_bytes(map: &OsdMap, memory: &Memory, id: PoolId, pool: &Pool) -> Option<u64> {
+pub(super) fn free_bytes(
+    map: &OsdMap,
+    (memory, usage): (&Memory, &Usage<'_>),
+    id: PoolId,
+    pool: &Pool,
+) -> Option<u64> {
     let full = map.ratios().full_permille;
     let Some(shards) = pool.shard_pool() else {
         return free_per_member(map, memory, (id, pool.pg_num), full);
@@ -32,11 +39,30 @@ pub(super) fn free_bytes(map: &OsdMap, memory: &Memory, id: PoolId, pool: &Pool)
 
     // The data in stripes ends up in that form too, and may then take more than it does now.
     let states = shard_pgs().filter_map(|pg| memory.pgs.get(&pg)?.shards.as_ref());
-    let (data, raw) = states.fold((0, 0), |(data, raw), it| {
+    let (data, raw) = states.fold(uncoded(map, usage, id, pool), |(data, raw), it| {
         (data + u128::from(it.data_bytes), raw + u128::from(it.raw_bytes))
     });
     let growth = data.saturating_sub(raw * u128::from(data_parts) / u128::from(raw_parts.max(1)));
     Some(free.saturating_sub(growth.try_into().unwrap_or(u64::MAX)))
+}
+
+/// The data that has yet to be coded, and the raw bytes that this frees where its shards go.
+fn uncoded(map: &OsdMap, usage: &Usage<'_>, id: PoolId, pool: &Pool) -> (u128, u128) {
+    let shards = pool.erasure().and(pool.shard_pool()).and_then(|shards| map.pool(shards));
+    let Some(shards) = shards else { return (0, 0) };
+
+    // Shards are not compressed, so they can take more than the replicas did.
+    let (mut data, mut replica) = (0, 0);
+    for pg in (0..pool.pg_num).map(|seed| PgId::new(id, seed)) {
+        let bytes = usage.codable_bytes(pg, pool.erasure_min_bytes());
+        data += u128::from(bytes);
+        replica += u128::from(bytes.saturating_sub(usage.saved_bytes(pg)));
+    }
+
+    // What the replicas free on other disks is no room for shards.
+    let osds = |rule| osds_of_rule(map.crush(), rule);
+    let copies = if osds(pool.rule) == osds(shards.rule) { pool.size } else { 0 };
+    (data, replica * u128::from(copies))
 }
 
 /// The bytes after which the first OSD of the pool reaches the limit, if new data spreads

@@ -1,6 +1,7 @@
 //! The cluster at a glance.
 
 use super::{Context, Done, Failure, capacity, fs, margin, mon, osd, pg};
+use crate::balancer::Usage;
 use crate::draft::Draft;
 use crate::erasure::user_pools;
 use crate::health;
@@ -129,6 +130,7 @@ pub(super) fn df(state: &Service, context: &Context<'_>) -> FullSpace {
     let (used, total) = context.memory.space();
     let avail = total.saturating_sub(used);
     let usage = context.memory.pool_use();
+    let by_pg = Usage::new(&state.osdmap, context.memory, context.now);
     let pools = user_pools(&state.osdmap).map(|(id, pool)| {
         let used = usage.get(&id).copied().unwrap_or_default();
         PoolSpace {
@@ -138,7 +140,7 @@ pub(super) fn df(state: &Service, context: &Context<'_>) -> FullSpace {
                 stored: used.bytes,
                 objects: used.objects,
                 bytes_used: raw_bytes(pool, &used),
-                max_avail: capacity::free_bytes(&state.osdmap, context.memory, id, pool)
+                max_avail: capacity::free_bytes(&state.osdmap, (context.memory, &by_pg), id, pool)
                     .unwrap_or(avail / u64::from(pool.size.max(1))),
                 quota_bytes: pool.quota_bytes_max,
                 quota_objects: pool.quota_objects_max,

@@ -358,6 +358,35 @@ fn df_promises_only_what_fits_during_a_conversion_and_with_a_host_away() {
 }
 
 #[test]
+fn df_leaves_room_for_the_shards_of_compressed_replicas() {
+    let mut world = cluster(3);
+    let reports = Reports { replica_mb: 900, saved_mb: 600, ..Reports::default() };
+    reports.send(&mut world);
+    world.ok(set("erasure", "2+1"));
+    (0..2).for_each(|_| reports.send(&mut world));
+
+    // Each OSD has 300 MB now, and 450 MB afterwards.
+    assert_eq!(free_mb(&mut world), 2 * (940 - 450));
+}
+
+#[test]
+fn df_leaves_room_for_the_shards_of_replicas_on_other_disks() {
+    let mut world = cluster(6);
+    let members = map(&world).pg_members(PgId::new(CODED, 0)).to_vec();
+    let ids = Vec::from_iter((0..6_u32).filter(|&id| members.iter().all(|osd| osd.0 != id)));
+    world.ok(json!({"prefix": "osd crush set-device-class", "class": "slow", "ids": ids}));
+    let create = nacre_admin::crush::RuleCreate::WORDS;
+    world.ok(json!({"prefix": create, "name": "slow", "class": "slow"}));
+
+    let reports = Reports { replica_mb: 300, ..Reports::default() };
+    reports.send(&mut world);
+    world.ok(set("erasure_rule", "slow"));
+    world.ok(set("erasure", "2+1"));
+    (0..2).for_each(|_| reports.send(&mut world));
+    assert_eq!(free_mb(&mut world), 2 * 940 - 300);
+}
+
+#[test]
 fn a_full_pool_may_be_converted_to_free_space() {
     let mut world = cluster(3);
     Reports { replica_mb: 960, ..Reports::default() }.send(&mut world);
