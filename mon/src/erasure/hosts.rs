@@ -69,6 +69,14 @@ pub(crate) fn follow_rule(
     new: &mut Pool,
 ) -> Result<(), Failure> {
     let Some(old) = draft.pool(id) else { return Ok(()) };
+
+    // The name of that rule outlasts the shard pool, and would place the shards of the next profile.
+    let old_name = draft.crush().rule(old.rule).map_or("", |rule| &rule.name);
+    let made_of = old.options.get(RULE).map(|name| ungrouped_rule(name));
+    if old.shard_pool().is_none() && matches!(made_of, Some((base, 2..)) if base == old_name) {
+        new.options.remove(RULE);
+    }
+
     let Some((_, per_host @ 2..)) = grouping(draft, old).filter(|it| it.0 == old.rule) else {
         return Ok(());
     };

@@ -459,6 +459,24 @@ fn three_hosts_hold_two_shards_each_also_after_a_drain() {
 }
 
 #[test]
+fn shards_follow_a_rule_that_was_set_between_two_profiles() {
+    let mut world = cluster(3);
+    (3..6).for_each(|osd| _ = world.add_osd(&format!("h{}", osd % 3)));
+    for profile in ["4+2,per_host=2", "none"] {
+        (0..2).for_each(|_| Reports::default().send(&mut world));
+        world.ok(set("erasure", profile));
+    }
+    (0..3).for_each(|_| Reports::default().send(&mut world));
+    assert!(map(&world).pool(SHARDS).is_none());
+
+    world.ok(json!({"prefix": nacre_admin::crush::RuleCreate::WORDS, "name": "other"}));
+    world.ok(set("rule", "other"));
+    world.ok(set("erasure", "2+1"));
+    let other = map(&world).crush().rule_by_name("other").unwrap().id;
+    assert_eq!(Vec::from_iter(map(&world).pools().map(|(_, it)| it.rule)), [other; 2]);
+}
+
+#[test]
 fn a_pool_says_if_it_cannot_be_read_with_m_hosts_down() {
     let mut world = cluster(6);
     let mut create = |pool, size| {
