@@ -36,7 +36,7 @@ const WINDOW_SHARDS: u32 = 4;
 const WINDOW_BLOCKS: u64 = WINDOW_SHARDS as u64 * SHARD_BLOCKS as u64;
 /// A window in more runs than this is scattered.
 const RUNS_MAX: usize = 4;
-/// With more clones, the blocks that they share stay. One step and one record switch all of them.
+/// One step and one record switch all users of a block. So one that more clones share stays.
 const CLONES_MAX: usize = 256;
 
 /// The simulator's objects are small and young, so it also has them rewritten without a gain.
@@ -342,13 +342,12 @@ impl<K: Kv> Store<K> {
         result
     }
 
-    /// The subject, and then its older clones unless they are too many.
+    /// The subject, and then the newest of its older clones. A block's users follow each other, so
+    /// these are all the users of what was written after the clones that are left out.
     pub(crate) fn family_of(&self, subject: &ObjectId) -> Result<Vec<ObjectId>, StoreError> {
         let oldest = subject.at(SnapId(0)).key();
-        let mut ids = self.list(&oldest, true, &subject.key(), CLONES_MAX + 1)?;
-        if ids.len() > CLONES_MAX {
-            ids.clear();
-        }
+        let mut ids = self.list(&oldest, true, &subject.key(), usize::MAX)?;
+        ids.drain(..ids.len().saturating_sub(CLONES_MAX));
         ids.insert(0, subject.clone());
         Ok(ids)
     }

@@ -118,6 +118,32 @@ fn blocks_that_another_object_maps_stay() {
 }
 
 #[test]
+fn many_clones_hold_back_only_the_blocks_that_all_of_them_share() {
+    for seed in [0, 1] {
+        let (mut host, head) = (Host::either(seed, capacity()), object(0));
+        change(&mut host, |t, rng| t.write(&head, 0, random_data(rng, 0, 4096)));
+        for snap in 1..=300 {
+            change(&mut host, |t, _| t.clone_data(&head, &head.at(SnapId(snap))));
+            host.settle();
+        }
+
+        // Written backwards, each block is a run of its own.
+        for offset in (1..=16).rev().map(|block| block * 4096) {
+            change(&mut host, |t, rng| t.write(&head, offset, random_data(rng, offset, 4096)));
+        }
+        change(&mut host, |t, _| t.clone_data(&head, &head.at(SnapId(301))));
+        host.fsck();
+        let used = host.store().usage().used_bytes;
+
+        assert_eq!(rewrite_all(&mut host, &head), 16);
+        host.fsck();
+        host.compare();
+        assert!(!is_scattered(&mut host, &head));
+        assert_eq!(host.store().usage().used_bytes, used);
+    }
+}
+
+#[test]
 fn an_object_counts_as_compressed_only_if_no_window_was_left() {
     let (mut host, head) = (Host::newest(6, capacity(), crate::StoreConfig::default()), object(0));
     host.algorithm = Some(Algorithm::Lz4);
