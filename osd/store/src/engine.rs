@@ -160,6 +160,10 @@ impl<K: Kv> ObjectStore for Store<K> {
         Ok(found)
     }
 
+    fn saved_blocks(&self, object: &ObjectId, bytes: Range<u64>) -> Result<u64, StoreError> {
+        self.saved_in(object, bytes.start / BLOCK_U64..bytes.end.div_ceil(BLOCK_U64))
+    }
+
     fn shared_ranges(&self, a: &ObjectId, b: &ObjectId) -> Result<RangeSet, StoreError> {
         self.find_shared(a, b)
     }

@@ -138,6 +138,11 @@ pub trait ObjectStore {
     fn shared_ranges(&self, _a: &ObjectId, _b: &ObjectId) -> Result<RangeSet, StoreError> {
         Ok(RangeSet::new())
     }
+    /// How many disk blocks fewer these bytes take because they are compressed.
+    #[doc(hidden)]
+    fn saved_blocks(&self, _object: &ObjectId, _bytes: Range<u64>) -> Result<u64, StoreError> {
+        Ok(0)
+    }
     /// Whether reads of the index from its disk take so long that even clients' work should be
     /// rehearsed.
     #[doc(hidden)]

@@ -78,6 +78,37 @@ fn a_pool_saves_space_and_returns_what_was_written() -> Result<()> {
 }
 
 #[test]
+fn a_compressed_pool_is_converted_to_a_coded_one() -> Result<()> {
+    let _alone = alone();
+    let cluster = Cluster::up(&["--size", "1G"])?;
+    cluster.line("pool create rbd --pg-num 2")?;
+    cluster.line("pool set rbd compression_mode force")?;
+
+    let content = noise(1, 64).repeat(IMAGE_BYTES / 64);
+    std::fs::write(cluster.path("raw"), &content)?;
+    cluster.line("image import raw rbd/vm")?;
+    cluster.line("image snap create rbd/vm@first")?;
+    wait_for("the saving", TIMEOUT, || {
+        (0..3)
+            .try_for_each(|osd| cluster.line(&format!("osd defragment {osd} --wait")).map(drop))?;
+        Ok(saved_bytes(&cluster)? > 8 << 20)
+    })?;
+
+    cluster.line("pool set rbd compression_mode none")?;
+    cluster.line("pool set rbd erasure_idle_seconds 1")?;
+    cluster.line("pool set rbd erasure 2+1 --yes-i-really-mean-it")?;
+    wait_for("the shards", TIMEOUT, || {
+        let used = cluster.json(&["df"])?["pools"][0]["stats"]["bytes_used"].as_u64().unwrap_or(0);
+        Ok((18 << 20..19 << 20).contains(&used))
+    })?;
+
+    check(&cluster, "vm", &content)?;
+    check(&cluster, "vm@first", &content)?;
+    run(cluster.command(&["dev", "down", "--dir"]).arg(cluster.dir()))?;
+    (0..3).try_for_each(|osd| cluster.line(&format!("osd fsck --deep cluster/osd.{osd}")).map(drop))
+}
+
+#[test]
 fn what_would_not_compress_is_refused() -> Result<()> {
     let _alone = alone();
     let cluster = Cluster::up(&["--size", "1G"])?;

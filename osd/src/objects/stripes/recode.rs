@@ -16,6 +16,8 @@ pub(crate) struct Recode {
     pub window: u32,
     /// The blocks that come from the replica of `user`.
     pub replicated: Blocks,
+    /// Those take so many disk blocks fewer, because the pool was compressed before it was coded.
+    pub saved_blocks: u64,
     /// The `used` blocks of these stripes.
     pub stripes: Vec<Stripe>,
     /// Without a profile, the blocks go to the replicas.
@@ -38,6 +40,7 @@ impl Recode {
             user: user.clone(),
             window,
             replicated: Blocks::default(),
+            saved_blocks: 0,
             stripes: Vec::new(),
             profile: None,
             is_shared: false,
@@ -124,11 +127,12 @@ impl Candidates<'_> {
     }
 
     /// Adds the blocks of a window that are in the replicas. A recode reads only one object's.
-    fn add_replicated(&mut self, user: &ObjectId, window: u32, blocks: Blocks) {
+    fn add_replicated(&mut self, user: &ObjectId, window: u32, blocks: Blocks, saved_blocks: u64) {
         let recode = self.entry(user, window).or_insert(Recode::empty(user, window));
         if recode.replicated.is_empty() && recode.has_room_for(blocks) {
             recode.user = user.clone();
             recode.replicated = blocks;
+            recode.saved_blocks = saved_blocks;
         }
     }
 
@@ -147,7 +151,9 @@ impl Candidates<'_> {
                 if stat.allocated_bytes >= self.rules.min_bytes {
                     let blocks = replicated_blocks(store, object, window)?;
                     if blocks.bytes() >= self.rules.min_bytes {
-                        self.add_replicated(object, window, blocks);
+                        let start = u64::from(window) * WINDOW_BYTES;
+                        let saved = store.saved_blocks(object, start..start + WINDOW_BYTES)?;
+                        self.add_replicated(object, window, blocks, saved);
                     }
                 }
             }
@@ -260,7 +266,8 @@ impl Planner<'_> {
         };
         let receivers = Vec::from_iter(all.iter().copied().filter(|&osd| self.map.is_up(osd)));
 
-        recode.gain(members.iter().copied(), recode.replicated.len() as i64);
+        let stored = (recode.replicated.len() as u64).saturating_sub(recode.saved_blocks);
+        recode.gain(members.iter().copied(), stored as i64);
         recode.gain(receivers.iter().copied(), -(each as i64));
         Recode { profile, receivers, ..recode }
     }

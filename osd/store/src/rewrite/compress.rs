@@ -1,12 +1,16 @@
 //! Lays out the blocks of a rewrite, packed where that saves space.
 
-use crate::apply::onode;
+use crate::apply::{onode, shard_count};
+use crate::index::onode::Onode;
+use crate::index::shard::SHARD_BLOCKS;
 use crate::packed::{Algorithm, UNIT_BLOCKS_MAX, Unit, pack};
 use crate::store::Store;
+use crate::write::locate;
 use crate::{Kv, StoreError};
 use nacre_types::checksum::BLOCK;
 use nacre_types::{ObjectId, reached};
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 /// Whether these blocks are worth a try: over a quarter are plain, or over a quarter of what their
 /// units hold has been overwritten.
@@ -57,6 +61,24 @@ impl Layout {
 }
 
 impl<K: Kv> Store<K> {
+    /// The packed ones of these logical blocks, less the disk blocks of their units.
+    pub(crate) fn saved_in(&self, id: &ObjectId, blocks: Range<u64>) -> Result<u64, StoreError> {
+        let onode = self.with_onode(id, Onode::default(), Onode::clone)?;
+        let end = shard_count(onode.size.min(blocks.end * BLOCK as u64));
+
+        let mut units = Vec::new();
+        for index in locate(blocks.start).0..end {
+            let addresses =
+                self.shard_copy(id, &onode, index)?.into_iter().flat_map(|it| it.blocks);
+            let numbered = (u64::from(index) * SHARD_BLOCKS as u64..).zip(addresses);
+            let inside = numbered.filter(|(block, _)| blocks.contains(block));
+            units.extend(inside.filter_map(|(_, address)| Some(Unit::of(address)?.0)));
+        }
+
+        let packed = units.len() as u64;
+        Ok(packed.saturating_sub(BTreeSet::from_iter(units).iter().map(|unit| unit.stored).sum()))
+    }
+
     /// Notes in an onode that all its windows have been tried, so that what does not compress is not
     /// read again and again. Nobody waits for that to be durable.
     pub(crate) fn mark_tried(

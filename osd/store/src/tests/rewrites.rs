@@ -163,6 +163,20 @@ fn an_object_counts_as_compressed_only_if_no_window_was_left() {
 }
 
 #[test]
+fn a_range_says_what_its_compression_saves() {
+    let (mut host, head) = (Host::newest(6, capacity(), crate::StoreConfig::default()), object(0));
+    host.algorithm = Some(Algorithm::Lz4);
+    change(&mut host, |t, _| t.write(&head, 0, Data::checksummed(0, vec![7; 512 << 10].into())));
+    host.fsck();
+    assert_eq!(host.store().saved_blocks(&head, 0..4 << 20), Ok(0));
+
+    // Each unit of 16 blocks now takes one.
+    assert_eq!(rewrite_all(&mut host, &head), 128);
+    assert_eq!(host.store().saved_blocks(&head, 0..4 << 20), Ok(120));
+    assert_eq!(host.store().saved_blocks(&head, 192 << 10..320 << 10), Ok(30));
+}
+
+#[test]
 fn a_nearly_full_store_keeps_its_room_for_clients() {
     let (mut host, head) = aged(4);
     let usage = host.store().usage();
