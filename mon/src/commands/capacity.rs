@@ -25,25 +25,26 @@ pub(super) fn free_bytes(
         |id| free_per_member(map, memory, (id, pool.pg_num), full.saturating_sub(CODING_PERMILLE));
     let shard_pgs = || (0..pool.pg_num).map(|seed| PgId::new(shards, seed));
 
-    // While a PG lacks a target, its new data stays replicated.
-    let width = pool.erasure().map_or(0, |profile| profile.width() as usize);
-    let are_complete = shard_pgs().all(|pg| map.pg(pg).is_some_and(|it| it.up.len() >= width));
-    let (free, data_parts, raw_parts) = match (free(id)?, pool.erasure()) {
-        (0, _) => return Some(0),
-        (replicated, Some(_)) if !are_complete => {
-            return Some(replicated.min(free(shards).unwrap_or(u64::MAX)));
-        }
-        (_, Some(it)) => (free(shards)?.saturating_mul(it.k.into()), it.k, it.width()),
-        (replicated, None) => (replicated, 1, pool.size),
-    };
-
-    // The data in stripes ends up in that form too, and may then take more than it does now.
+    // The data that is there ends up in the pool's form too, and may then take more than it does now.
+    let (data_parts, raw_parts) = pool.erasure().map_or((1, pool.size), |it| (it.k, it.width()));
     let states = shard_pgs().filter_map(|pg| memory.pgs.get(&pg)?.shards.as_ref());
     let (data, raw) = states.fold(uncoded(map, usage, id, pool), |(data, raw), it| {
         (data + u128::from(it.data_bytes), raw + u128::from(it.raw_bytes))
     });
     let growth = data.saturating_sub(raw * u128::from(data_parts) / u128::from(raw_parts.max(1)));
-    Some(free.saturating_sub(growth.try_into().unwrap_or(u64::MAX)))
+    let growth = u64::try_from(growth).unwrap_or(u64::MAX);
+
+    // While a PG lacks a target, its new data stays replicated.
+    let is_complete = |pg| map.pg(pg).is_some_and(|it| it.up.len() >= raw_parts as usize);
+    Some(match (free(id)?, pool.erasure()) {
+        (0, _) => 0,
+        (replicated, None) => replicated.saturating_sub(growth),
+        (replicated, Some(it)) if !shard_pgs().all(is_complete) => {
+            let left = free(shards).unwrap_or(u64::MAX).saturating_sub(growth / u64::from(it.k));
+            replicated.min(left)
+        }
+        (_, Some(it)) => free(shards)?.saturating_mul(it.k.into()).saturating_sub(growth),
+    })
 }
 
 /// The data that has yet to be coded, and the raw bytes that this frees where its shards go.

@@ -367,6 +367,10 @@ fn df_leaves_room_for_the_shards_of_compressed_replicas() {
 
     // Each OSD has 300 MB now, and 450 MB afterwards.
     assert_eq!(free_mb(&mut world), 2 * (940 - 450));
+
+    world.ok(on("osd down", 2));
+    (0..2).for_each(|_| reports.send(&mut world));
+    assert_eq!(free_mb(&mut world), 940 - 450);
 }
 
 #[test]
