@@ -282,6 +282,17 @@ impl Pg {
         number(first) - base..number(end) - base
     }
 
+    /// The permille of the PG whose shards a deep scrub has read, and whether it reads now. `None`
+    /// unless one has yet to read them.
+    pub(crate) fn shard_scrub_progress(&self) -> Option<(u64, bool)> {
+        let deep = self.coding.survey.as_ref().filter(|survey| survey.is_deep);
+        let all = self.positions();
+        let at = deep.map(|survey| survey.left.start).or(self.coding.deep_position);
+        let done = at.map_or(0, |at| at.clamp(all.start, all.end) - all.start);
+        let permille = done * 1000 / (all.end - all.start).max(1);
+        (self.coding.wants_deep_survey || deep.is_some()).then_some((permille, deep.is_some()))
+    }
+
     /// `None` if no survey is due.
     fn begin_survey(&mut self, ctx: &PgContext<'_>) -> Option<Survey> {
         self.coding.survey_at.take_if(|at| *at <= ctx.now)?;

@@ -100,6 +100,16 @@ impl<S: ObjectStore> Osd<S> {
                     objects_done: run.objects,
                     objects: pg.info.objects.max(run.objects),
                 }));
+
+                // Hashes spread evenly, so their share stands for that of the objects.
+                let shards = ctx.map.shard_pg(pg.id).zip(pg.shard_scrub_progress());
+                report.scrubs.extend(shards.map(|(id, (permille, running))| ScrubProgress {
+                    pgid: id.into(),
+                    deep: true,
+                    running,
+                    objects_done: pg.info.objects * permille / 1000,
+                    objects: pg.info.objects,
+                }));
             }
         }
         report

@@ -141,9 +141,12 @@ fn a_pause_holds_a_deep_survey_back_unless_it_was_ordered() {
     c.admin(PG, "scrub");
     c.wait(20);
     assert!(is_wanted(&c));
+    let progress = |c: &Cluster| c.osds[&c.primary(PG)].pg(PG).unwrap().shard_scrub_progress();
+    assert_eq!(progress(&c).map(|(permille, _)| permille), Some(0));
 
     pause(&mut c, 2, false);
     c.run_until("the shards are read", |c| !is_wanted(c));
+    assert_eq!(progress(&c), None);
 }
 
 #[test]
