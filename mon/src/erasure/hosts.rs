@@ -7,11 +7,11 @@ use super::{RULE, refused, set_option, shard_pool_mut, shard_rule};
 use crate::commands::Failure;
 use crate::draft::Draft;
 use crate::health::plural;
-use crate::osd_hosts::OsdHosts;
 use crate::{balancer, placement};
 use nacre_admin::erasure::{PER_HOST, grouped_rule, ungrouped_rule};
 use nacre_maps::{ErasureProfile, Pool};
-use nacre_types::{PgId, PoolId};
+use nacre_types::{OsdId, PgId, PoolId};
+use std::collections::BTreeMap;
 
 /// Reads `K+M` or `K+M,per_host=N`.
 pub(super) fn parse(text: &str) -> Result<(ErasureProfile, u32), Failure> {
@@ -107,6 +107,21 @@ pub(super) fn shortage(profile: ErasureProfile, rule: &str, found: usize) -> Str
     )
 }
 
+/// How many hosts, the fullest first, can be taken away before fewer than `needed` members are left.
+fn spare_hosts(members: &[OsdId], needed: u32, host: impl Fn(&OsdId) -> Option<String>) -> usize {
+    let mut by_host = BTreeMap::<_, usize>::new();
+    members.iter().for_each(|osd| *by_host.entry(host(osd)).or_default() += 1);
+    let mut counts = Vec::from_iter(by_host.into_values());
+    counts.sort_unstable();
+
+    let mut left = members.len();
+    let is_spare = |count: &usize| {
+        left -= count;
+        left >= needed as usize
+    };
+    counts.into_iter().rev().take_while(is_spare).count()
+}
+
 /// What to add to the reply if the pool cannot be read with any M hosts down. Otherwise it is empty.
 pub(crate) fn warning(draft: &Draft<'_>, id: PoolId) -> String {
     let Ok(map) = balancer::next_map(draft) else { return String::new() };
@@ -115,19 +130,17 @@ pub(crate) fn warning(draft: &Draft<'_>, id: PoolId) -> String {
         return String::new();
     };
 
-    // The most hosts that may fail while each PG of a pool keeps so many members.
-    let hosts = OsdHosts::of(&map);
+    // The most hosts that may fail while each PG of a pool keeps so many members. The CRUSH map can
+    // put OSDs on one host although they report different ones, and the worse of the two counts.
+    let reported = |osd: &OsdId| map.osd(*osd).map(|info| info.host.clone());
+    let placed = BTreeMap::from_iter(
+        map.osds().map(|(osd, _)| (osd, placement::location(map.crush(), osd).remove("host"))),
+    );
+    let placed = |osd: &OsdId| placed.get(osd).cloned().flatten().or_else(|| reported(osd));
     let spare = |pool_id: PoolId, needed: u32| {
         let of_pg = |seed| {
             let members = map.pg_members(PgId::new(pool_id, seed));
-            let mut counts = Vec::from_iter(hosts.replicas(members).map(|(_, count)| count));
-            counts.sort_unstable();
-            let mut left = members.len();
-            let mut is_spare = |count: &usize| {
-                left -= count;
-                left >= needed as usize
-            };
-            counts.into_iter().rev().take_while(|count| is_spare(count)).count()
+            spare_hosts(members, needed, reported).min(spare_hosts(members, needed, placed))
         };
         (0..pool.pg_num).map(of_pg).min().unwrap_or(0)
     };

@@ -481,6 +481,21 @@ fn shards_follow_a_rule_that_was_set_between_two_profiles() {
 }
 
 #[test]
+fn osds_that_crush_puts_on_one_host_are_lost_together() {
+    let mut world = cluster(6);
+    for osd in 3..6 {
+        let (name, location) = (format!("osd.{osd}"), json!({"host": format!("h{}", osd % 3)}));
+        world.ok(
+            json!({"prefix": "osd crush move", "name": name, "location": location, "yes": true}),
+        );
+    }
+
+    let words = "osd pool create-erasure";
+    let said = world.command(json!({"prefix": words, "pool": "a", "erasure": "4+2,per_host=2"}));
+    assert!(said.message.contains("survives the loss of 1 host, and"), "{}", said.message);
+}
+
+#[test]
 fn a_pool_says_if_it_cannot_be_read_with_m_hosts_down() {
     let mut world = cluster(6);
     let mut create = |pool, size| {
