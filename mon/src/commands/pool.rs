@@ -365,7 +365,13 @@ pub(super) fn set(
     let pool = draft.pool(id).cloned().ok_or_else(|| no_pool(name))?;
     let (var, val) = (order.var.as_str(), &order.val.0);
     // With `4+3,size=4`, a profile that is refused does not leave the pool resized.
-    if let Some((profile, size)) = val.split_once(",size=").filter(|_| var == Pool::ERASURE) {
+    if let Some((before, rest)) = val.split_once(",size=").filter(|_| var == Pool::ERASURE) {
+        let (size, after) = rest.split_at(rest.find(',').unwrap_or(rest.len()));
+        let profile = &format!("{before}{after}");
+        if profile.contains(",size=") {
+            return Err(Failure::invalid("the profile has two sizes: give one".to_owned()));
+        }
+
         let (var, val) = ("size".into(), size.to_owned().into());
         set(draft, context, &Set { pool: name.clone(), var, val, yes: order.yes })?;
         erasure::set(draft, context, id, Pool::ERASURE, profile)?;

@@ -15,6 +15,12 @@ use std::collections::BTreeMap;
 
 /// Reads `K+M` or `K+M,per_host=N`.
 pub(super) fn parse(text: &str) -> Result<(ErasureProfile, u32), Failure> {
+    if text.contains(",size=") {
+        return Err(Failure::invalid(
+            "the profile of a new pool cannot include its size: give that with --size".to_owned(),
+        ));
+    }
+
     let (profile, per_host) = text.split_once(PER_HOST).unwrap_or((text, "1"));
     let profile: ErasureProfile = profile.parse().map_err(Failure::invalid)?;
 

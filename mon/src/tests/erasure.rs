@@ -496,6 +496,19 @@ fn osds_that_crush_puts_on_one_host_are_lost_together() {
 }
 
 #[test]
+fn the_parts_of_a_profile_may_come_in_any_order() {
+    let mut world = cluster(3);
+    (3..6).for_each(|osd| _ = world.add_osd(&format!("h{}", osd % 3)));
+    (0..2).for_each(|_| Reports::default().send(&mut world));
+    let said = world.command(set("erasure", "4+2,size=3,per_host=2")).message;
+    assert!(said.contains("has erasure 4+2,per_host=2 and size 3"), "{said}");
+
+    let words = "osd pool create-erasure";
+    let said = world.command(json!({"prefix": words, "pool": "a", "erasure": "2+1,size=3"}));
+    assert!(said.message.contains("--size"), "{}", said.message);
+}
+
+#[test]
 fn a_pool_says_if_it_cannot_be_read_with_m_hosts_down() {
     let mut world = cluster(6);
     let mut create = |pool, size| {
