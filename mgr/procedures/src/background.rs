@@ -90,7 +90,8 @@ impl BackgroundCommand {
     }
 }
 
-/// Changes settings for all OSDs. Zero is the default of each.
+/// Changes settings for all OSDs. Zero is the default of each. It is not stored, because it would hide
+/// a later value for `global`.
 async fn change(cluster: &Cluster, settings: &[(&str, u64)]) -> anyhow::Result<()> {
     if settings.iter().any(|(_, value)| *value > 0) {
         let (answers, _) = nacre_explain::ask_osds(cluster, &FullStatus {}).await?;
@@ -99,7 +100,7 @@ async fn change(cluster: &Cluster, settings: &[(&str, u64)]) -> anyhow::Result<(
         }
     }
 
-    for &(name, value) in settings {
+    for &(name, value) in settings.iter().filter(|(_, value)| *value > 0) {
         let set = Set { who: "osd".into(), name: name.into(), value: value.to_string().into() };
         match cluster.ask(&set).await {
             Err(error) if error.code == ErrorCode::NotFound => {
@@ -111,11 +112,15 @@ async fn change(cluster: &Cluster, settings: &[(&str, u64)]) -> anyhow::Result<(
 
     // A value for one OSD would hide the new one, and one for `global` would only mislead.
     let Settings::All(all) = cluster.ask(&Dump {}).await? else { return Ok(()) };
-    for other in all.into_iter().filter(|other| other.section != "osd") {
-        if settings.iter().any(|(name, _)| *name == other.name) {
-            eprintln!("removing the value of {} for {}", other.name, other.section);
-            cluster.ask(&Rm { who: other.section, name: other.name }).await?;
+    for other in all {
+        match settings.iter().find(|(name, _)| *name == other.name) {
+            Some(_) if other.section != "osd" => {
+                eprintln!("removing the value of {} for {}", other.name, other.section);
+            }
+            Some((_, 0)) => {}
+            _ => continue,
         }
+        cluster.ask(&Rm { who: other.section, name: other.name }).await?;
     }
     Ok(())
 }

@@ -28,6 +28,17 @@ fn option(name: &str) -> Result<&'static ConfigOption, Failure> {
     })
 }
 
+/// A pause must end by itself, because nothing warns of one that was forgotten. The extra hour allows
+/// for the client's clock.
+fn check_pause(until_seconds: &str, now_ms: u64) -> Result<(), Failure> {
+    let latest = now_ms / 1000 + (7 * 24 + 1) * 3600;
+    if until_seconds.parse().is_ok_and(|until: u64| until > latest) {
+        let text = "a pause can last at most 7 days from the monitors' time: give an earlier end";
+        return Err(Failure::invalid(text.to_owned()));
+    }
+    Ok(())
+}
+
 pub(super) fn set(draft: &mut Draft<'_>, order: &Set) -> Result<Done, Failure> {
     let (who, option) = (section(&order.who)?, option(&order.name)?);
     let kind = who.split('.').next().unwrap_or_default();
@@ -46,6 +57,9 @@ pub(super) fn set(draft: &mut Draft<'_>, order: &Set) -> Result<Done, Failure> {
         }
     }
     let value = option.parse(&order.value).map_err(Failure::invalid)?;
+    if option.name == "osd_background_paused_until" {
+        check_pause(&value, draft.at_ms)?;
+    }
     if draft.config(who, option.name) != Some(&value) {
         draft.set_config(who, option.name, Some(value.clone()));
     }

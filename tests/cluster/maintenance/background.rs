@@ -83,6 +83,8 @@ fn an_image_with_snapshots_is_scrubbed_defragmented_and_trimmed() -> Result<()> 
     ensure!(sum(&cluster, "clones_trimmed")? >= SNAPSHOTS);
 
     type_page(&cluster, PAGE)?;
+    cluster.line_fails("config set osd osd_background_paused_until 9999999999", &["7 days"])?;
+    ensure!(!cluster.line("config dump")?.contains("osd_background_paused_until"));
     cluster.line("config set osd.1 osd_background_end_hour 3")?;
     says(&cluster.line("background hours 22-6")?, &["22:00 to 06:00 UTC"])?;
     ensure!(cluster.line("config get osd.1 osd_background_end_hour")?.trim() == "6");
