@@ -384,6 +384,10 @@ impl Pg {
                 self.id, run.objects, run.repaired
             ),
         };
+        // After an automatic repair, health would show nothing of a disk that has begun to fail.
+        if run.errors > 0 {
+            ctx.shared.cluster_errors.push(text.clone());
+        }
         ctx.log(if run.errors > 0 { LogLevel::Error } else { LogLevel::Info }, text);
         let history = &mut self.info.history;
         // The copies keep the counts of the latest scrub, also if this clock is behind.

@@ -338,6 +338,9 @@ impl Cluster {
                     });
                 }
             }
+            Message::ClusterLog(m) => {
+                self.log.extend(m.lines.iter().map(|line| format!("cluster log: {}", line.text)));
+            }
             Message::OsdPgTemp(m) => self.change(|_, step| {
                 for want in m.wants {
                     let acting = want.acting.into_iter().map(OsdId).collect();

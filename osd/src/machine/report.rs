@@ -239,6 +239,9 @@ impl<S: ObjectStore> Osd<S> {
         if let Some(reason) = self.core.requests.fatal.take() {
             return self.stop_now(format!("{}: {reason}", Phrase::StoreFailed), true, out);
         }
+        while let Some(text) = self.core.shared.cluster_errors.pop() {
+            self.log_to_cluster(text, out);
+        }
         if self.core.phase != Phase::Up {
             return;
         }

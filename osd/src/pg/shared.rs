@@ -86,6 +86,8 @@ pub struct OsdShared {
     pub(crate) reclaim: reclaim::Reclaim,
     /// The messages about shards that this OSD has sent to itself.
     pub(crate) own_packets: Vec<ShardPacket>,
+    /// Errors for the cluster log, which are sent at the end of the step.
+    pub(crate) cluster_errors: Vec<String>,
     /// The cluster's history is in doubt, so no shard may be replaced or deleted.
     pub(crate) is_halted: bool,
     pub(crate) marks: Marks,
@@ -143,6 +145,7 @@ impl OsdShared {
             reclaim: Default::default(),
             qos: Default::default(),
             own_packets: Vec::new(),
+            cluster_errors: Vec::new(),
             is_halted: false,
             marks: Marks::default(),
             queued: Shares::new(if mutant!(FloodTaken) {

@@ -243,6 +243,7 @@ fn a_scrub_that_has_found_an_error_starts_over_in_a_pause() {
     c.kill(restarted);
     c.start(restarted);
     c.run_until("it ends", |c| has_logged(c, "scrub found 1 errors"));
+    c.run_until("the monitors know", |c| has_logged(c, "cluster log: PG 1.0: "));
 }
 
 #[test]
