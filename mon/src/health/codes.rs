@@ -198,7 +198,7 @@ codes! {
         "An OSD's device or index is 95 % full"
         "Writes that need space are refused in the pools that use it"
         "delete data, add OSDs, or move PGs away with `nacre osd reweight`; deletes work even \
-         when full";
+         when full. If health also shows a low index disk, free that first";
     OSD_HOST_DOWN Warning "operations/maintenance.md#remove-a-host"
         "All OSDs of a host are down"
         "Their PGs have one replica fewer"
@@ -209,8 +209,8 @@ codes! {
         "The file system of an OSD's index is 80 % of the way to full"
         "When it is full, writes are refused in its pools. If only one host's system disk is \
          full, its OSDs are kept down instead"
-        "remove other files from that file system. If there are none, run `nacre upgrade finish`, \
-         which lets the index use data blocks, or delete snapshots, small objects or files";
+        "remove other files from that file system. If there are none, delete snapshots, small \
+         objects or files. Below level 4, `nacre upgrade finish` lets the index use data blocks";
     OSD_NEARFULL Warning ""
         "An OSD's device or index is 85 % full"
         "At 95 %, writes are refused"
