@@ -179,26 +179,43 @@ impl Search<'_> {
         }
     }
 
-    async fn ask_primaries(&mut self) -> anyhow::Result<Vec<Group>> {
-        let mut objects = BTreeMap::<_, Vec<Unreadable>>::new();
-        for pg in self.damaged_pgs().await? {
-            let mut next = Some(Vec::new());
-            while let Some(after) = next.take() {
+    /// The unreadable objects of a PG, and what kept that list from being complete.
+    async fn ask_primary(&self, pg: PgId) -> (PgId, Vec<Unreadable>, Option<String>) {
+        let (mut objects, mut after) = (Vec::new(), Vec::new());
+        loop {
+            let page =
                 match self.cluster.ask_pg(pg, &ListUnreadable { pgid: pg.into(), after }).await {
-                    Ok(page) => {
-                        next = page.next;
-                        if page.is_partial && next.is_none() {
-                            self.unknown.push(format!("PG {pg} is still locating some shards"));
-                        }
-                        for object in page.objects {
-                            objects
-                                .entry((pg.pool, object.namespace.clone()))
-                                .or_default()
-                                .push(object);
-                        }
-                    }
-                    Err(error) => self.unknown.push(format!("PG {pg}: {error}")),
-                }
+                    Ok(page) => page,
+                    Err(error) => return (pg, objects, Some(format!("PG {pg}: {error}"))),
+                };
+            objects.extend(page.objects);
+
+            let Some(next) = page.next else {
+                let why = page.is_partial.then(|| format!("PG {pg} is still locating some shards"));
+                return (pg, objects, why);
+            };
+            after = next;
+        }
+    }
+
+    async fn ask_primaries(&mut self) -> anyhow::Result<Vec<Group>> {
+        let damaged = self.damaged_pgs().await?;
+        if self.scope == Scope::Cluster && !self.down.is_empty() {
+            eprintln!(
+                "{} PGs are not active. This can take minutes, because each request to one waits {} s",
+                self.down.len(),
+                TIMEOUT.as_secs()
+            );
+        }
+
+        // A primary that has just died costs a whole timeout, so they are asked side by side.
+        let asking = stream::iter(damaged).map(|pg| self.ask_primary(pg));
+        let replies: Vec<_> = asking.buffered(TRIALS_AT_ONCE).collect().await;
+        let mut objects = BTreeMap::<_, Vec<Unreadable>>::new();
+        for (pg, listed, unknown) in replies {
+            self.unknown.extend(unknown);
+            for object in listed {
+                objects.entry((pg.pool, object.namespace.clone())).or_default().push(object);
             }
         }
 
@@ -206,6 +223,10 @@ impl Search<'_> {
         for id in pools {
             let pgs =
                 Vec::from_iter(self.down.iter().filter(|pg| pg.pool == id).map(PgId::to_string));
+            if let Some(pool) = self.map.pool(id).filter(|it| it.pg_num as usize == pgs.len()) {
+                self.unknown.push(format!("the pool {}, which has no active PG", pool.name));
+                continue;
+            }
             self.unknown.push(format!(
                 "the files and plain objects in the PGs that are not active: {}",
                 printable(&pgs.join(", "), 200)
