@@ -119,7 +119,17 @@ fn the_files_and_keys_that_fail_are_those_that_are_named() -> Result<()> {
         let report: Value = serde_json::from_slice(&scrub.stdout)?;
         let result = (&report["found"], scrub.status.success());
         assert_eq!(result, (&files.len().into(), files.is_empty()), "{report}");
-        Ok(())
+
+        // The data of deleted keys is no loss that a restore could help.
+        keys.iter().try_for_each(|name| curl(&format!("/{name} -X DELETE")).map(drop))?;
+        let text = String::from_utf8(cluster.command(&["losses"]).output()?.stdout)?;
+        assert_eq!(text.contains("s3 gc --now --pool s3"), !keys.is_empty(), "{text}");
+        ensure!(!text.contains("objects:s3"), "{text}");
+
+        cluster.line("s3 gc --now --pool s3")?;
+        wait_for("those losses to end", TIMEOUT, || {
+            Ok(losses(cluster, true)?.iter().all(|loss| loss["name"] != "s3"))
+        })
     })
 }
 

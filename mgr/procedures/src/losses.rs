@@ -82,6 +82,8 @@ pub struct Losses {
     pub losses: Vec<Loss>,
     /// What could not be examined, and so may hide further losses.
     pub unknown: Vec<String>,
+    /// The pools in which lost data of S3 belongs to no key.
+    pub s3_garbage: BTreeSet<String>,
 }
 
 /// What a search covers.
@@ -102,6 +104,7 @@ struct Search<'a> {
     down: BTreeSet<PgId>,
     found: BTreeMap<Subject, (RangeSet, bool)>,
     unknown: Vec<String>,
+    s3_garbage: BTreeSet<String>,
 }
 
 /// The unreadable objects of one namespace that no kind of user has taken yet.
@@ -125,8 +128,9 @@ fn quoted(word: &str) -> String {
 
 /// Finds all losses in the scope.
 pub async fn find(cluster: &Cluster, scope: Scope) -> anyhow::Result<Losses> {
-    let (map, (down, found, unknown)) = (cluster.latest_osdmap().await?, Default::default());
-    let mut search = Search { cluster, map, scope, down, found, unknown };
+    let map = cluster.latest_osdmap().await?;
+    let (down, found, unknown, s3_garbage) = Default::default();
+    let mut search = Search { cluster, map, scope, down, found, unknown, s3_garbage };
 
     for mut group in search.ask_primaries().await? {
         search.name_files(&mut group).await;
@@ -142,7 +146,8 @@ pub async fn find(cluster: &Cluster, scope: Scope) -> anyhow::Result<Losses> {
         ranges: ranges.iter().collect(),
         may_return,
     };
-    Ok(Losses { losses: search.found.into_iter().map(loss).collect(), unknown: search.unknown })
+    let Search { found, unknown, s3_garbage, .. } = search;
+    Ok(Losses { losses: found.into_iter().map(loss).collect(), unknown, s3_garbage })
 }
 
 impl Search<'_> {
@@ -278,7 +283,9 @@ impl Search<'_> {
         let name = group.path();
         for object in group.objects {
             // Names in a namespace or with a tag are those of other users' metadata.
-            let is_plain = object.namespace.is_empty() && !object.name.contains(TAG_END);
+            let is_plain = object.namespace.is_empty()
+                && !object.name.contains(TAG_END)
+                && !self.s3_garbage.contains(&name);
             let restore = is_plain.then(|| {
                 let [source, path] =
                     [&format!("objects:{name}"), &object.name].map(|it| quoted(it));
@@ -337,7 +344,8 @@ impl Loss {
             _ => format!("bytes {}", Vec::from_iter(shown).join(", ")),
         };
         if self.ranges.len() > RANGES_SHOWN {
-            _ = write!(text, " and {} more ranges", self.ranges.len() - RANGES_SHOWN);
+            let more = self.ranges.len() - RANGES_SHOWN;
+            _ = write!(text, " and {more} more ranges (--json has all)");
         }
 
         if self.subject.is_earlier {
@@ -375,6 +383,14 @@ impl Losses {
             _ = writeln!(text, "    {}", printable(command, 8192));
         }
 
+        for pool in &self.s3_garbage {
+            _ = writeln!(
+                text,
+                "\nData of deleted keys stays until `nacre s3 gc --now --pool {}`, and that of \
+                 unfinished uploads until they are aborted.",
+                printable(&quoted(pool), 200)
+            );
+        }
         if self.losses.iter().any(|loss| loss.subject.is_earlier) {
             text += "\nBackups keep hidden snapshots, which `nacre backup release REPO` removes.\n";
         }

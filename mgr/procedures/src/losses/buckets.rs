@@ -56,10 +56,17 @@ impl Search<'_> {
 
         let deadline = matches!(self.scope, Scope::Pg(_)).then(|| self.cluster.now() + BRIEF);
         let mut wanted = Wanted { blobs, named: BTreeSet::new(), deadline };
+        let unknown_before = self.unknown.len();
         if let Err(error) = self.search_buckets(group, &mut wanted).await {
             self.unknown.push(format!("the buckets in {}: {error}", group.path()));
         }
         group.objects.retain(|it| blob_of(&it.name).is_none_or(|id| !wanted.named.contains(id)));
+
+        // Only a complete search shows that no key has a piece.
+        let is_complete = self.unknown.len() == unknown_before;
+        if is_complete && group.objects.iter().any(|it| blob_of(&it.name).is_some()) {
+            self.s3_garbage.insert(group.path());
+        }
     }
 
     async fn search_buckets(&mut self, group: &Group, wanted: &mut Wanted) -> Result<(), Error> {

@@ -71,7 +71,7 @@ impl ScrubCommand {
                 match action.apply(&cluster, id, &name).await {
                     Ok(mut status) => {
                         errors.extend(action.failure(&name, &status));
-                        let Losses { losses, unknown } =
+                        let Losses { losses, unknown, .. } =
                             add_losses(&cluster, id, &mut status).await;
                         if !losses.is_empty() && matches!(action, Action::Run(_)) {
                             errors.push(format!(
