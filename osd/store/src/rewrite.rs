@@ -172,20 +172,21 @@ impl<K: Kv> Store<K> {
             needs_gain: !buggify(NEEDLESS),
             algorithm: self.allowed(algorithm),
         };
-        if !self.failed {
-            let moving =
-                |_: &mut _, _: &mut _, plan: Plan| plan.moves.iter().map(|it| it.block).collect();
-            rewrite.read = self.with_plan(&rewrite, moving)?;
-        }
+        let moving =
+            |_: &mut _, _: &mut _, plan: Plan| Vec::from_iter(plan.moves.iter().map(|it| it.block));
+        let planned = if self.failed { Ok(Vec::new()) } else { self.with_plan(&rewrite, moving) };
 
         self.rewrite = None;
         self.attempt.take_if(|attempt| attempt.subject != *subject);
         let attempt = self
             .attempt
             .get_or_insert_with(|| Attempt { subject: subject.clone(), open_windows: 0 });
-        if !rewrite.read.is_empty() || !self.allocator.can_spare(WINDOW_BLOCKS) {
+
+        // A window that damage has kept from being planned is to be tried again after the repair.
+        if !planned.as_ref().is_ok_and(Vec::is_empty) || !self.allocator.can_spare(WINDOW_BLOCKS) {
             attempt.open_windows += 1;
         }
+        rewrite.read = planned?;
         if rewrite.read.is_empty() {
             return Ok(false);
         }

@@ -1,6 +1,7 @@
 //! Scattered blocks move into one run, and no reader or crash can tell.
 
 use super::host::{Host, PG, capacity, object, random_data};
+use crate::index::keys;
 use crate::{Algorithm, ObjectStore as _};
 use nacre_types::{ObjectId, SnapId};
 use nacre_wire::{Data, Transaction};
@@ -160,6 +161,23 @@ fn an_object_counts_as_compressed_only_if_no_window_was_left() {
     assert!(is_due(&mut host));
     assert_eq!(rewrite_all(&mut host, &head), 0);
     assert!(!is_due(&mut host));
+}
+
+#[test]
+fn a_damaged_clone_does_not_make_its_head_count_as_compressed() {
+    let (mut host, head) = (Host::newest(6, capacity(), crate::StoreConfig::default()), object(0));
+    let clone = head.at(SnapId(1));
+    change(&mut host, |t, _| t.write(&head, 0, Data::checksummed(0, vec![7; 200_000].into())));
+    change(&mut host, |t, _| t.clone_data(&head, &clone));
+    host.settle();
+
+    let store = host.store();
+    store.cache.take(&clone);
+    store.overlay.top().put(keys::onode(&clone), Some(vec![0xff; 3].into()));
+    assert!(store.begin_rewrite(1, &head, 0..200_000, Some(Algorithm::Lz4)).is_err());
+
+    store.mark_compressed(&head, Algorithm::Lz4).unwrap();
+    assert!(store.find_scattered(&head, 0, Some(Algorithm::Lz4)).unwrap().is_some());
 }
 
 #[test]
