@@ -23,7 +23,7 @@ use crate::draft::Draft;
 use crate::leader::{Memory, STALE_AFTER};
 use crate::sites::Sites;
 use crate::{balancer, plans};
-use nacre_admin::erasure::Create;
+use nacre_admin::erasure::{Create, ungrouped_rule};
 use nacre_admin::pool::Created;
 use nacre_maps::{ErasureProfile, OsdMap, Pool};
 use nacre_types::{Feature, Instant, PgId, PoolId};
@@ -259,6 +259,16 @@ fn check_rules(
         return Err(refused(format!(
             "rule '{}' spans two sites, and coded data would not survive the loss of one. Use \
              rules within one site, or replicas",
+            name(rule)
+        )));
+    }
+
+    // A rule that was made for one profile can be named for any other.
+    let (base, per_host) = ungrouped_rule(name(rule));
+    if per_host > profile.m {
+        return Err(refused(format!(
+            "rule '{}' puts {per_host} shards on each host, so at {profile} the loss of one host \
+             would lose data. Use rule '{base}'",
             name(rule)
         )));
     }

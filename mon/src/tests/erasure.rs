@@ -463,6 +463,22 @@ fn three_hosts_hold_two_shards_each_also_after_a_drain() {
 }
 
 #[test]
+fn a_rule_for_two_shards_on_a_host_is_refused_with_one_parity_shard() {
+    let mut world = cluster(3);
+    (3..6).for_each(|osd| _ = world.add_osd(&format!("h{}", osd % 3)));
+    (0..2).for_each(|_| Reports::default().send(&mut world));
+    world.ok(set("erasure", "2+1"));
+
+    let words = "osd pool create-erasure";
+    world.ok(json!({"prefix": words, "pool": "a", "erasure": "4+2,per_host=2", "pg_num": 1}));
+    let get = world.ok(json!({"prefix": "osd pool get", "pool": "a", "var": "erasure_rule"}));
+    let rule = get["erasure_rule"].as_str().unwrap();
+    for var in ["erasure_rule", "rule"] {
+        refused(&mut world, set(var, rule), "the loss of one host would lose data");
+    }
+}
+
+#[test]
 fn shards_follow_a_rule_that_was_set_between_two_profiles() {
     let mut world = cluster(3);
     (3..6).for_each(|osd| _ = world.add_osd(&format!("h{}", osd % 3)));
