@@ -10,6 +10,7 @@ use crate::pg_count::{OVERRIDE, autoscaler, override_of};
 use crate::placement;
 use crate::service::Service;
 use crate::sites::Sites;
+use nacre_admin::erasure::{setting as with_per_host, ungrouped_rule};
 use nacre_admin::pool::{
     Create, Created, EnableApplication, Get, Ls, Pools, Rename, Rm, Set, SetQuota, Settings, Snap,
     SnapCreate, SnapRm,
@@ -347,10 +348,17 @@ pub(super) fn get(state: &Service, asked: &Get) -> Result<Settings, Failure> {
         None | Some("all") => return Ok(Settings::All(Box::new(all))),
         Some(var) => var,
     };
-    let value = all.setting(var).ok_or_else(|| {
+    let mut value = all.setting(var).ok_or_else(|| {
         let shown: String = var.chars().take(60).collect();
         Failure::not_found(format!("pool '{}' has no setting '{shown}'", pool.name))
     })?;
+
+    // Setting the bare profile again would put one shard on each host.
+    if let Some(profile) = pool.erasure().filter(|_| var == Pool::ERASURE) {
+        let rule = all.options.get("erasure_rule").map_or("", String::as_str);
+        value = with_per_host(&profile.to_string(), ungrouped_rule(rule).1).into();
+    }
+
     let setting = [(var.to_string(), value)].into();
     Ok(Settings::One { pool: pool.name.clone(), pool_id: id.0, setting })
 }

@@ -431,6 +431,9 @@ fn three_hosts_hold_two_shards_each_also_after_a_drain() {
         said.contains("survives the loss of 1 host, and cannot be read with 2 hosts down"),
         "{said}"
     );
+    let get = world.ok(json!({"prefix": "osd pool get", "pool": "p", "var": "erasure"}));
+    assert_eq!(get["erasure"], "4+2,per_host=2");
+
     let hosts = |world: &World| {
         let mut hosts = Vec::from_iter(targets(world).into_iter().map(|osd| osd % 3));
         hosts.sort_unstable();
