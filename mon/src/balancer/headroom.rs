@@ -97,11 +97,15 @@ impl<'a> Headroom<'a> {
         replicas.sort_unstable_by(|a, b| b.cmp(a));
         let (mut rooms, mut short) = (self.rooms.clone(), None::<(u64, PoolId)>);
         let host = |osd: &OsdId| self.map.osd(*osd).map(|info| &info.host);
+
+        // A PG can lose several members with one host, and each needs a place of its own.
+        let mut placed = BTreeMap::<PgId, Vec<OsdId>>::new();
         for (bytes, pg) in replicas {
             let Some(pool) = self.map.pool(pg.pool) else { continue };
             let Targets { rule, osds } = &self.targets[&(pool.rule, pool.size)];
             let mut members = self.map.pg_members(pg).to_vec();
             members.retain(|osd| !lost.contains(osd));
+            members.extend(placed.get(&pg).into_iter().flatten());
             let is_allowed = |osd: &&OsdId| match rule {
                 _ if lost.contains(osd) => false,
                 Some(rule) => rule.admits(&members, None, **osd),
@@ -109,7 +113,9 @@ impl<'a> Headroom<'a> {
             };
             let allowed =
                 osds.iter().filter(is_allowed).filter_map(|id| Some((*id, *rooms.get(id)?)));
-            match allowed.max_by(|a, b| a.1.total_cmp(&b.1)) {
+            let roomiest = allowed.max_by(|a, b| a.1.total_cmp(&b.1));
+            placed.entry(pg).or_default().extend(roomiest.map(|(osd, _)| osd));
+            match roomiest {
                 Some((osd, room)) if room >= bytes as f64 => {
                     _ = rooms.insert(osd, room - bytes as f64)
                 }

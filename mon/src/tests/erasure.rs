@@ -482,6 +482,21 @@ fn a_rule_for_two_shards_on_a_host_is_refused_with_one_parity_shard() {
 }
 
 #[test]
+fn two_shards_of_a_lost_host_are_not_forecast_on_one_osd() {
+    let mut world = cluster(4);
+    (0..3).for_each(|host| _ = world.add_osd(&format!("h{host}")));
+    (0..2).for_each(|_| Reports::default().send(&mut world));
+    world.ok(set("erasure", "4+2,per_host=2"));
+
+    // One OSD is spare, with 900 MB of room. A host's second shard has no place, so it needs none.
+    for (shard_mb, is_short) in [(500, false), (920, true)] {
+        (0..10).for_each(|_| Reports::clean(&world, shard_mb).send(&mut world));
+        let said = check(&mut world, "RECOVERY_NO_ROOM");
+        assert_eq!(said.contains("p:shards"), is_short, "{said}");
+    }
+}
+
+#[test]
 fn shards_follow_a_rule_that_was_set_between_two_profiles() {
     let mut world = cluster(3);
     (3..6).for_each(|osd| _ = world.add_osd(&format!("h{}", osd % 3)));
