@@ -289,7 +289,11 @@ fn an_erasure_coded_pool_comes_back_coded() -> Result<()> {
         nacre image export rbd/db - | cmp disk; nacre object get rbd/mirrors - | cmp disk
         nacre pool get rbd erasure",
     )?;
-    says(&restored, &["2+1"])
+    says(&restored, &["2+1"])?;
+
+    cluster.line("crush create-rule other")?;
+    cluster.line("pool set rbd rule other")?;
+    says(&cluster.line("pool get rbd erasure_rule")?, &["other"])
 }
 
 #[test]

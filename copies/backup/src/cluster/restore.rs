@@ -209,7 +209,10 @@ async fn create_pool(cluster: &Cluster, saved: &pool::Pool) -> Result<()> {
         match saved.options.get("erasure").filter(|profile| *profile != "none") {
             Some(profile) => {
                 let profile = erasure::setting(profile, shard_rule.map_or(1, |it| it.1));
+
+                // A pool also shows a rule that its shards only follow. Naming it would end that.
                 let shard_rule = shard_rule.map(|(base, _)| base.to_owned());
+                let shard_rule = shard_rule.filter(|rule| Some(rule) != create.rule.as_ref());
                 cluster.ask(&erasure::Create::new(create, profile, shard_rule)).await?
             }
             None => cluster.ask(&create).await?,
