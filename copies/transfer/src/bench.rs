@@ -13,6 +13,7 @@ use nacre_console::{Context, times};
 use nacre_types::{Rng, parse_size};
 use serde_json::json;
 use std::future::Future;
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
@@ -86,7 +87,8 @@ where
     let step = args.bs.min(boundary);
     let slots = span / step;
     anyhow::ensure!(slots > 0, "a request of {} bytes does not fit into {span} bytes", args.bs);
-    let mut rng = Rng::new(span ^ u64::from(args.qd));
+    // A run that repeated the offsets of the last one would find their blocks cached, or just written.
+    let mut rng = Rng::new(RandomState::new().hash_one(span));
     // Incompressible, and cut from one buffer at a random place: no two requests write the same
     // bytes.
     let mut noise = vec![0; (2 * step + (1 << 16)) as usize];
