@@ -157,6 +157,7 @@ impl Pg {
 
         let Some(rules) = self.coding.rules.clone() else { return };
         self.follow_pressure(ctx);
+        self.probe_full_osds(ctx, &rules);
         let mut result = self.advance_survey(ctx, &rules);
 
         // A survey only reads. Jobs and deletions write to the log, so they wait like a client's
@@ -202,6 +203,7 @@ impl Pg {
         self.coding.stalls.remove(&op);
 
         if let Some(needs) = self.wait_for_space(ctx, op) {
+            self.force_job(ctx);
             self.coding.wake(ctx.now + POLL / 4);
             return Some(needs);
         }

@@ -7,7 +7,7 @@ use super::POLL;
 use super::rows::{rehearse_plan, rehearse_switch};
 use super::upload::{NewShard, NewStripe};
 use crate::objects::stored::usable_version;
-use crate::objects::stripes::{Move, Plan, Rules, Situation, plans};
+use crate::objects::stripes::{Move, Plan, Pressure, Rules, Situation, plans};
 use crate::pg::state::coding::{Fetch, Gather, Job, JobStage, Owner, is_rebuild};
 use crate::pg::{Pg, PgContext};
 use crate::token::PgRows;
@@ -165,7 +165,13 @@ impl Pg {
         // The plan covers everything that was written so far.
         entry.written = 0;
         let (lost, tried) = (entry.lost.clone(), entry.tried.clone());
-        match plans(ctx.store, &ctx.map, rules, &sharers, &self.situation(ctx, &lost, &tried)) {
+        let is_forced = std::mem::take(&mut entry.is_forced);
+
+        let mut situation = self.situation(ctx, &lost, &tried);
+        if is_forced && situation.pressure.is_tight {
+            situation.pressure = Pressure::MAX;
+        }
+        match plans(ctx.store, &ctx.map, rules, &sharers, &situation) {
             Err(StoreError::Corrupt(_)) => Ok(Vec::new()),
             planned => planned,
         }

@@ -58,6 +58,10 @@ impl Pg {
             let may_fill_stripe =
                 before.written_bytes > 0 && stat.allocated_bytes >= pool.erasure_min_bytes();
             let has_changed_stripes = !old.stripes.is_empty() && old != new;
+            if has_changed_stripes && self.pressure(ctx).is_tight {
+                let dead = new.stripes.iter().map(|it| it.blocks.len() - it.used.len());
+                self.coding.worn.note(object.hash, dead.max().unwrap_or(0));
+            }
             if may_fill_stripe || has_changed_stripes {
                 self.coding.backlog.note_write(object.hash, before.written_bytes, ctx.now, pool);
                 self.coding.wake(ctx.now + BACKLOG_DELAY);

@@ -31,6 +31,11 @@ const PATIENCE_WHEN_FULL: Duration = Duration::from_secs(8);
 const OVERLAP_SHARE: u64 = 400;
 /// The estimate of the space that those take is capped at this.
 const OVERLAP_PERMILLE_MAX: u64 = 30;
+/// From this estimate on, no job is forced. More would only take the room that is about to come free.
+const FORCING_OVERLAP_PERMILLE: u32 = 10;
+/// On a small disk, jobs start up to so far above the pace, and their shards may go twice as far. The
+/// difference is for the jobs of other primaries, whose work would be wasted by a refusal.
+const OVERLAP_ROOM_PERMILLE: u32 = 4;
 /// After the pressure has risen by this much, a survey looks for the stripes that are worn now.
 const PRESSURE_STEP: u32 = 100;
 
@@ -51,6 +56,13 @@ impl Limits {
     }
 }
 
+/// An estimate of the space that this OSD's jobs have replaced, and that is not free yet.
+fn overlap_permille(ctx: &PgContext<'_>) -> u32 {
+    let bytes = ctx.shared.reclaim.recent_bytes(ctx.now);
+    let permille = (bytes * 1000).checked_div(ctx.store.usage().total_bytes);
+    permille.unwrap_or(0).min(OVERLAP_PERMILLE_MAX) as u32
+}
+
 impl Pg {
     /// The fullest of the members and the targets that are up, with its permille.
     fn fullest(&self, ctx: &PgContext<'_>) -> (u32, OsdId) {
@@ -64,9 +76,7 @@ impl Pg {
 
         // Shards that are about to go must not make stripes count as worn. On a small disk, their
         // recodes would add more such shards, and writers would wait until all stripes were recoded.
-        let total_bytes = ctx.store.usage().total_bytes;
-        let overlap = (ctx.shared.reclaim.recent_bytes(ctx.now) * 1000).checked_div(total_bytes);
-        let lasting = used.saturating_sub(overlap.unwrap_or(0).min(OVERLAP_PERMILLE_MAX) as u32);
+        let lasting = used.saturating_sub(overlap_permille(ctx));
         let [now, later] = [used, lasting].map(|used| Pressure::at(used, ctx.map.ratios()));
         let pressure = Pressure { permille: later.permille, ..now };
 
@@ -105,6 +115,32 @@ impl Pg {
         let recodes = self.coding.job.as_ref().is_some_and(|job| job.plan.gain_bytes() > 0);
         if recodes || deletes && !self.are_deletions_stuck(ctx.now) {
             ctx.shared.reclaim.note_progress(ctx.now);
+        }
+    }
+
+    /// While space is being freed, keeps the figures of the OSDs fresh that writes and jobs wait for.
+    pub(super) fn probe_full_osds(&self, ctx: &mut PgContext<'_>, rules: &Rules) {
+        if ctx.shared.reclaim.has_progressed(ctx.now, PATIENCE) {
+            let (pace, shared) = (Limits::of(&ctx.map).pace, &mut *ctx.shared);
+            let osds = rules.targets.iter().chain(&self.members.acting).copied();
+            shared.reclaim.probe(ctx.now, osds.filter(|&osd| shared.fullness.of(osd) >= pace));
+        }
+    }
+
+    /// A write waits for space. If no job is due, waiting would not make one so, because only writes
+    /// wear stripes. The worst stripe then goes early.
+    pub(super) fn force_job(&mut self, ctx: &PgContext<'_>) {
+        let coding = &mut self.coding;
+        let has_work =
+            coding.job.is_some() || coding.backlog.first().is_some_and(|(due, _)| due <= ctx.now);
+        if has_work || overlap_permille(ctx) >= FORCING_OVERLAP_PERMILLE {
+            return;
+        }
+
+        if let Some(hash) = coding.worn.take_worst() {
+            reached("erasure: a job is forced");
+            coding.backlog.force(hash);
+            coding.wake(ctx.now);
         }
     }
 
@@ -157,7 +193,7 @@ impl Pg {
         // Jobs that free space elsewhere must leave room for those that free it here.
         let gains_here = recode.gains.get(&osd).is_some_and(|&blocks| blocks > 0);
         let limit = if gains_here { limits.own_gain } else { limits.any_gain };
-        Some(self.overlap_limit(ctx).unwrap_or(limit))
+        Some(self.overlap_limit(ctx).map_or(limit, |start| start + OVERLAP_ROOM_PERMILLE))
     }
 
     /// On a small disk, old and new shards together could make the monitors stop the pool.
@@ -165,7 +201,7 @@ impl Pg {
         let overlaps = ctx.shared.reclaim.recent_bytes(ctx.now) * OVERLAP_SHARE
             > ctx.store.usage().total_bytes
             && !ctx.map.lacks_space(self.id.pool);
-        overlaps.then(|| Limits::of(&ctx.map).pace + PACE_PERMILLE / 2)
+        overlaps.then(|| Limits::of(&ctx.map).pace + OVERLAP_ROOM_PERMILLE)
     }
 
     /// Whether jobs that free space have to wait until the shards of earlier ones are deleted.

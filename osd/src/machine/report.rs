@@ -155,6 +155,21 @@ impl<S: ObjectStore> Osd<S> {
         }
     }
 
+    /// Pings the OSDs whose fullness coded PGs wait for, because a pong reports it.
+    fn send_probes(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        let osds = self.core.shared.reclaim.take_probes(now);
+        if osds.is_empty() {
+            return;
+        }
+
+        let (from, from_instance) = (self.core.config.id.0, self.core.config.instance);
+        let ping = |osd: OsdId| {
+            let to_instance = self.map().osd(osd).filter(|info| info.up)?.instance;
+            Some(Ping { sent_ns: now.0, from, from_instance, to: osd.0, to_instance })
+        };
+        self.send_pings(osds.into_iter().filter_map(ping).collect(), out);
+    }
+
     pub(super) fn send_pings(&self, pings: Vec<Ping>, out: &mut Outbox<OsdEffect>) {
         for ping in pings {
             let (id, core) = (OsdId(ping.to), &self.core);
@@ -245,6 +260,7 @@ impl<S: ObjectStore> Osd<S> {
         if self.core.phase != Phase::Up {
             return;
         }
+        self.send_probes(now, out);
         let core = &mut self.core;
         let (osd, instance) = (core.config.id.0, core.config.instance);
         let due = now >= core.timers.resend_to_mon;

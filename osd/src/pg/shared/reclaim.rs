@@ -1,10 +1,14 @@
 //! Whether the coded PGs of an OSD are about to free space, and how much they take meanwhile.
 
-use nacre_types::Instant;
+use nacre_types::{Instant, OsdId};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// About half the time from a job's upload to the deletion of the shards that it replaces.
 const PERIOD: Duration = Duration::from_millis(500);
+
+/// How often the OSDs that hold up writes or jobs are asked how full they are.
+const PROBE_PERIOD: Duration = Duration::from_millis(25);
 
 #[derive(Debug, Default)]
 pub(crate) struct Reclaim {
@@ -12,6 +16,9 @@ pub(crate) struct Reclaim {
     /// What jobs have written in the period that ends at `period_end`, and in the one before.
     written_bytes: [u64; 2],
     period_end: Instant,
+    /// The OSDs to ask at the end of this step, and when that may happen again.
+    to_probe: BTreeSet<OsdId>,
+    next_probe: Instant,
 }
 
 impl Reclaim {
@@ -22,6 +29,21 @@ impl Reclaim {
 
     pub fn has_progressed(&self, now: Instant, within: Duration) -> bool {
         self.last_progress.is_some_and(|at| now < at + within)
+    }
+
+    /// These OSDs were too full when they last reported. Their next heartbeat can be a second away, and
+    /// while writes wait, no acknowledgement brings a newer figure.
+    pub fn probe(&mut self, now: Instant, osds: impl IntoIterator<Item = OsdId>) {
+        if now >= self.next_probe {
+            self.to_probe.extend(osds);
+        }
+    }
+
+    pub fn take_probes(&mut self, now: Instant) -> BTreeSet<OsdId> {
+        if !self.to_probe.is_empty() {
+            self.next_probe = now + PROBE_PERIOD;
+        }
+        std::mem::take(&mut self.to_probe)
     }
 
     pub fn note_written(&mut self, now: Instant, bytes: u64) {

@@ -4,11 +4,13 @@ mod backlog;
 mod garbage;
 mod job;
 mod survey;
+mod worn;
 
 pub(crate) use backlog::{Backlog, RANK_LAST, is_rebuild};
 pub(crate) use garbage::{Batch, BatchStage, Garbage, HeldShard, shard_id};
 pub(crate) use job::{Job, JobStage};
 pub(crate) use survey::{Census, NamedShard, Page, ShardScrub, Survey, SurveyStage};
+use worn::Worn;
 
 use crate::objects::stripes::Rules;
 use crate::pg::fetching::Fetching;
@@ -70,6 +72,7 @@ pub(crate) struct Coding {
     pub too_full: Option<OsdId>,
     /// The lowest pressure under which hashes have left the backlog since the last survey for that.
     pub lowest_pressure: u32,
+    pub worn: Worn,
 
     /// Heads that were last written by this wall time are to be defragmented.
     pub defragment_before_ms: Option<u64>,

@@ -43,6 +43,8 @@ pub(crate) struct Entry {
     pub tried: Vec<u64>,
     /// For so many further jobs, it keeps its place in the queue.
     pub follow_ups: usize,
+    /// Writes wait for space, so its next plan takes the stripes that a full OSD would.
+    pub is_forced: bool,
 }
 
 #[derive(Debug, Default)]
@@ -153,6 +155,14 @@ impl Backlog {
         let entry = self.take(hash).unwrap_or(Entry { due: Instant::MAX, ..Entry::default() });
         let rank = RANK_LAST + 1 + GAIN_BLOCKS_MAX.saturating_sub(gain_bytes / BLOCK_U64);
         self.put(hash, entry.due.min(Instant(rank)), Entry { is_pressing: true, ..entry });
+    }
+
+    /// Queues a hash whose stripes are to be rewritten before they are worn.
+    pub fn force(&mut self, hash: u32) {
+        self.hurry(hash, 0);
+        if let Some(entry) = self.entries.get_mut(&hash) {
+            entry.is_forced = true;
+        }
     }
 
     /// Takes out a hash whose rescues have read nothing. A disk error may pass, so that is not for ever.
