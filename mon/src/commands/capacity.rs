@@ -27,19 +27,24 @@ pub(super) fn free_bytes(
 
     // The data that is there ends up in the pool's form too, and may then take more than it does now.
     let (data_parts, raw_parts) = pool.erasure().map_or((1, pool.size), |it| (it.k, it.width()));
-    let states = shard_pgs().filter_map(|pg| memory.pgs.get(&pg)?.shards.as_ref());
-    let (data, raw) = states.fold(uncoded(map, usage, id, pool), |(data, raw), it| {
-        (data + u128::from(it.data_bytes), raw + u128::from(it.raw_bytes))
-    });
+    let up = |pg| map.pg(pg).map_or(0, |it| it.up.len() as u32);
+    let (mut data, mut raw) = uncoded(map, usage, id, pool);
+    for pg in shard_pgs() {
+        let Some(state) = memory.pgs.get(&pg).and_then(|it| it.shards.as_ref()) else { continue };
+        data += u128::from(state.data_bytes);
+
+        // A target that is away reports nothing, but has as much as the others.
+        let reporting = pool.erasure().map_or(raw_parts, |_| up(pg).clamp(1, raw_parts));
+        raw += u128::from(state.raw_bytes) * u128::from(raw_parts) / u128::from(reporting);
+    }
     let growth = data.saturating_sub(raw * u128::from(data_parts) / u128::from(raw_parts.max(1)));
     let growth = u64::try_from(growth).unwrap_or(u64::MAX);
 
     // While a PG lacks a target, its new data stays replicated.
-    let is_complete = |pg| map.pg(pg).is_some_and(|it| it.up.len() >= raw_parts as usize);
     Some(match (free(id)?, pool.erasure()) {
         (0, _) => 0,
         (replicated, None) => replicated.saturating_sub(growth),
-        (replicated, Some(it)) if !shard_pgs().all(is_complete) => {
+        (replicated, Some(it)) if shard_pgs().any(|pg| up(pg) < raw_parts) => {
             let left = free(shards).unwrap_or(u64::MAX).saturating_sub(growth / u64::from(it.k));
             replicated.min(left)
         }
