@@ -52,7 +52,7 @@ fn targets(world: &World) -> Vec<u32> {
     osds
 }
 
-/// What the OSDs say of each PG. Stripes have k = 2.
+/// What the OSDs say of each PG. Stripes have k = 2, unless `k` is set.
 #[derive(Default)]
 struct Reports {
     replica_mb: u64,
@@ -62,6 +62,7 @@ struct Reports {
     dead_mb: u64,
     holders: Vec<u32>,
     lacking: Vec<u32>,
+    k: Option<u32>,
     is_surveying: bool,
     has_only_garbage: bool,
     epoch: Option<Epoch>,
@@ -115,7 +116,7 @@ impl Reports {
                 });
                 if is_shards && !self.is_surveying {
                     let layout = Layout {
-                        k: 2,
+                        k: self.k.unwrap_or(2),
                         intact: self.holders.clone(),
                         lacking: self.lacking.clone(),
                     };
@@ -490,7 +491,8 @@ fn two_shards_of_a_lost_host_are_not_forecast_on_one_osd() {
 
     // One OSD is spare, with 900 MB of room. A host's second shard has no place, so it needs none.
     for (shard_mb, is_short) in [(500, false), (920, true)] {
-        (0..10).for_each(|_| Reports::clean(&world, shard_mb).send(&mut world));
+        let reports = Reports { k: Some(4), ..Reports::clean(&world, shard_mb) };
+        (0..10).for_each(|_| reports.send(&mut world));
         let said = check(&mut world, "RECOVERY_NO_ROOM");
         assert_eq!(said.contains("p:shards"), is_short, "{said}");
     }
