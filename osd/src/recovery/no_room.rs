@@ -45,7 +45,13 @@ impl Pg {
             Err(error) => return Err(error),
         };
         if grows && self.members.is_acting(self.me) {
-            let since = *self.recovery.refusing_since.get_or_insert(ctx.now);
+            // A refusal drops the object's first pieces, so the primary may never have seen this OSD
+            // above the ratio. Close to the full ratio it does, and gets another chance to drop it.
+            let since = match is_close {
+                true => &mut self.recovery.refusing_close_since,
+                false => &mut self.recovery.refusing_since,
+            };
+            let since = *since.get_or_insert(ctx.now);
             return Ok(ctx.now.since(since) < DROPPED_WITHIN);
         }
         Ok(grows)

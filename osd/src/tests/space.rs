@@ -238,3 +238,31 @@ fn a_repair_waits_for_room_without_peering() {
     c.wait(60);
     assert!(c.disk(full).bad.is_empty());
 }
+
+#[test]
+fn a_member_just_below_the_backfillfull_ratio_is_not_filled_by_recovery() {
+    let mut c = Cluster::new(3, 3, 1);
+    c.change(|map, step| {
+        step.flags = Some(map.flags().with_level(nacre_types::Level::NEWEST));
+        step.ratios = Some(nacre_maps::Ratios {
+            nearfull_permille: 1,
+            backfillfull_permille: 5,
+            full_permille: 75,
+        });
+    });
+    c.write(&object("old"), 0, vec![1; 10]);
+    c.settle();
+    let late = replica(&c);
+    c.kill(late);
+    (0..6).for_each(|n| c.write(&object(&format!("new{n}")), 0, vec![2; 1_500_000]));
+
+    // The first piece of each object passes the ratio, and the refusal of the second undoes that.
+    c.disk(late).total_bytes = 100_000_000;
+    c.start(late);
+    c.wait(90);
+    assert!(used(&c, late) < 7_500_000, "{}", used(&c, late));
+
+    c.write(&object("new5"), 0, vec![3; 10]);
+    c.disk(late).total_bytes = 0;
+    c.run_until("it has caught up", Cluster::is_clean);
+}
