@@ -123,7 +123,7 @@ impl Pg {
         if ctx.shared.reclaim.has_progressed(ctx.now, PATIENCE) {
             let (pace, shared) = (Limits::of(&ctx.map).pace, &mut *ctx.shared);
             let osds = rules.targets.iter().chain(&self.members.acting).copied();
-            shared.reclaim.probe(ctx.now, osds.filter(|&osd| shared.fullness.of(osd) >= pace));
+            shared.reclaim.probe(osds.filter(|&osd| shared.fullness.of(osd) >= pace));
         }
     }
 

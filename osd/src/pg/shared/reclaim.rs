@@ -16,7 +16,7 @@ pub(crate) struct Reclaim {
     /// What jobs have written in the period that ends at `period_end`, and in the one before.
     written_bytes: [u64; 2],
     period_end: Instant,
-    /// The OSDs to ask at the end of this step, and when that may happen again.
+    /// The OSDs to ask, and when that may happen next.
     to_probe: BTreeSet<OsdId>,
     next_probe: Instant,
 }
@@ -33,16 +33,15 @@ impl Reclaim {
 
     /// These OSDs were too full when they last reported. Their next heartbeat can be a second away, and
     /// while writes wait, no acknowledgement brings a newer figure.
-    pub fn probe(&mut self, now: Instant, osds: impl IntoIterator<Item = OsdId>) {
-        if now >= self.next_probe {
-            self.to_probe.extend(osds);
-        }
+    pub fn probe(&mut self, osds: impl IntoIterator<Item = OsdId>) {
+        self.to_probe.extend(osds);
     }
 
     pub fn take_probes(&mut self, now: Instant) -> BTreeSet<OsdId> {
-        if !self.to_probe.is_empty() {
-            self.next_probe = now + PROBE_PERIOD;
+        if self.to_probe.is_empty() || now < self.next_probe {
+            return BTreeSet::new();
         }
+        self.next_probe = now + PROBE_PERIOD;
         std::mem::take(&mut self.to_probe)
     }
 
