@@ -4,13 +4,18 @@ use super::gate::PG_OBJECTS_MAX;
 use crate::objects::stored::family;
 use crate::pg::{Pg, PgContext};
 use nacre_store::StoreError;
-use nacre_types::{Feature, ObjectId, OsdId, mutant};
+use nacre_types::{Feature, ObjectId, OsdId, SnapId, mutant};
 use nacre_wire::messages::{Push, Reserve};
 use std::time::Duration;
 
 /// A member that refuses pushes leaves the acting set within this time, which covers two retries.
 /// If the primary has to keep it, writes wait for those pushes, so it takes them.
 const DROPPED_WITHIN: Duration = Duration::from_secs(25);
+
+fn has_clones(ctx: &PgContext<'_>, object: &ObjectId) -> Result<bool, StoreError> {
+    let oldest = object.at(SnapId(0)).key();
+    Ok(!ctx.store.list(&oldest, true, &object.key(), 1)?.is_empty())
+}
 
 impl Pg {
     /// Whether a push by log would fill this OSD beyond the backfillfull ratio, although the PG can
@@ -39,19 +44,20 @@ impl Pg {
         let is_fullest = peers.map(|&osd| ctx.shared.fullness.of(osd)).all(|used| used < own);
         let is_close = own >= u32::midpoint(ratios.backfillfull_permille, ratios.full_permille);
         let grows = match ctx.store.stat(object) {
-            Ok(Some(old)) => push.size > old.allocated_bytes && is_close && is_fullest,
-            Ok(None) => push.size > 0,
+            Ok(Some(_)) if !is_close || !is_fullest => false,
+            // The old blocks do not come free if a snapshot still has them.
+            Ok(Some(old)) => push.size > old.allocated_bytes || has_clones(ctx, object)?,
+            Ok(None) => push.size > 0 || !push.omap.is_empty(),
             Err(StoreError::Corrupt(_)) => false,
             Err(error) => return Err(error),
         };
         if grows && self.members.is_acting(self.me) {
-            // A refusal drops the object's first pieces, so the primary may never have seen this OSD
-            // above the ratio. Close to the full ratio it does, and gets another chance to drop it.
-            let since = match is_close {
-                true => &mut self.recovery.refusing_close_since,
-                false => &mut self.recovery.refusing_since,
-            };
-            let since = *since.get_or_insert(ctx.now);
+            // The primary may not have been able to drop this OSD at first, or may never have seen it
+            // above the ratio, because a refusal drops the object's first pieces. So it gets another
+            // chance whenever the OSD has become fuller.
+            let step = ratios.full_permille.saturating_sub(ratios.backfillfull_permille) / 4;
+            self.recovery.refusing.take_if(|(_, at)| own > *at + step);
+            let (since, _) = *self.recovery.refusing.get_or_insert((ctx.now, own));
             return Ok(ctx.now.since(since) < DROPPED_WITHIN);
         }
         Ok(grows)

@@ -266,3 +266,27 @@ fn a_member_just_below_the_backfillfull_ratio_is_not_filled_by_recovery() {
     c.disk(late).total_bytes = 0;
     c.run_until("it has caught up", Cluster::is_clean);
 }
+
+#[test]
+fn recovery_does_not_fill_a_member_with_overwrites_of_what_a_snapshot_has() {
+    let mut c = Cluster::new(3, 3, 1);
+    c.change(|map, step| step.flags = Some(map.flags().with_level(nacre_types::Level::NEWEST)));
+    let names = Vec::from_iter((0..4).map(|n| object(&format!("o{n}"))));
+    names.iter().for_each(|name| c.write(name, 0, vec![1; 1000]));
+    c.write(&object("other"), 0, vec![1; 90_000]);
+    c.settle();
+    let late = replica(&c);
+    c.kill(late);
+    names.iter().for_each(|name| c.write(name, 0, vec![2; 1000]));
+
+    // The model of the store shares no blocks, so this counts the pushes that are taken.
+    let disk = c.disk(late);
+    for name in &names {
+        disk.objects.insert(name.at(nacre_types::SnapId(1)), Default::default());
+    }
+    disk.total_bytes = 100_000;
+    c.start(late);
+    c.wait(60);
+    assert!(names.iter().all(|name| c.osds[&late].store().objects[name].data[0] == 1));
+    c.write(&names[0], 0, vec![3; 10]);
+}

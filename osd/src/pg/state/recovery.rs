@@ -48,10 +48,9 @@ pub struct Recovery {
     pub recovered_objects: u64,
     pub recovered_bytes: u64,
     pub was_done: bool,
-    /// When this acting member first refused a push because of the backfillfull ratio.
-    pub refusing_since: Option<Instant>,
-    /// The same for the pushes that came when it was close to the full ratio.
-    pub refusing_close_since: Option<Instant>,
+    /// Since when this acting member refuses pushes because of the backfillfull ratio, and how full it
+    /// was then, in permille.
+    pub refusing: Option<(Instant, u32)>,
     /// Target: the size of the PG, while its primary has a slot here that backfillfull ends.
     pub filled_to: Option<u64>,
     /// Target: it has refused or revoked the slot of a PG that would grow here.
