@@ -165,12 +165,23 @@ fn small_s3_objects_fill_the_whole_disk() -> Result<()> {
     wait_for("a bucket", TIMEOUT, || {
         site.run("1", &format!("{curl} -X PUT {bucket}")).map(|_| true)
     })?;
-    let put = format!("{curl} --fail-early --parallel -T value '{bucket}/[1-70000]'");
-    site.refuses("1", &put, &["full"])?;
+    let put = format!(
+        "{curl} --fail-early --parallel -w '\\n%{{http_code}} %{{url}}\\n' -T value \
+         '{bucket}/[1-70000]' >replies || true"
+    );
+    site.run("1", &put)?;
+    let replies = std::fs::read_to_string(site.path("replies"))?;
+    let stored = Vec::from_iter(replies.lines().filter_map(|line| line.strip_prefix("200 ")));
+    let others = replies.lines().filter(|line| !line.is_empty() && !line.starts_with("200 "));
+    says(&Vec::from_iter(others).join("\n"), &["full"])?;
     await_use(&site, 90)?;
 
+    for url in stored.iter().rev().take(100).chain(stored.iter().step_by(500)) {
+        site.run("1", &format!("{curl} {url} | cmp - value"))?;
+    }
+
     // So many objects have 594 MiB, and the data area has 700.
-    site.run("1", &format!("{curl} {bucket}/38000 | cmp - value"))?;
+    ensure!(stored.len() >= 38_000, "writes were refused after {} objects", stored.len());
     site.verify()
 }
 
