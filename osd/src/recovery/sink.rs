@@ -63,6 +63,11 @@ impl Pg {
                     .log(LogLevel::Warning, format!("{from} pushes an illegal object; ignored"));
             }
         };
+
+        // Another PG may have filled this OSD, and each PG with a slot would take one more piece.
+        if !push.delete {
+            self.revoke_if_full(ctx, from);
+        }
         match self.take_piece(ctx, from, &object, push, data) {
             Ok(()) if !push.delete => self.revoke_if_full(ctx, from),
             Ok(()) | Err(Refusal::Stale) => {}
