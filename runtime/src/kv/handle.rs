@@ -151,13 +151,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn compaction_is_not_in_the_idle_io_class() {
+    fn compaction_has_the_usual_cpu_and_io_priority() {
         // From <linux/ioprio.h>.
         const WHO_PROCESS: libc::c_long = 1;
         const CLASS_SHIFT: u32 = 13;
-        // SAFETY: the call takes and returns only integers.
+        // SAFETY: the calls take and return only integers.
         let class = |thread: libc::c_long| unsafe {
-            libc::syscall(libc::SYS_ioprio_get, WHO_PROCESS, thread) >> CLASS_SHIFT
+            let io = libc::syscall(libc::SYS_ioprio_get, WHO_PROCESS, thread) >> CLASS_SHIFT;
+            (io, libc::getpriority(libc::PRIO_PROCESS, thread as libc::id_t))
         };
         let dir = tempfile::tempdir().unwrap();
         let handle = Handle::open(dir.path(), &KvConfig::default(), true, None).unwrap();

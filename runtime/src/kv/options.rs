@@ -131,10 +131,10 @@ fn common(mut options: Options, config: &KvConfig) -> Options {
     options.set_keep_log_file_num(2);
     if let Ok(mut env) = Env::new() {
         // The environment, and so the threads, are shared by all databases of the process.
+        // They keep the usual CPU and I/O priority, because writes wait for a compaction that has
+        // fallen behind. At RocksDB's lower one, it would starve beside a host's busy guests.
         env.set_low_priority_background_threads(1);
         env.set_high_priority_background_threads(1);
-        // Not the I/O priority too: in the idle class, compaction would starve on a busy disk.
-        env.lower_thread_pool_cpu_priority();
     }
     options
 }
