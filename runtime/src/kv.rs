@@ -1,6 +1,7 @@
 //! RocksDB, twice: under an OSD's store ([`RocksKv`], without a write-ahead log of its own because
 //! the store's journal is one) and under a monitor ([`MonStore`], every write synced).
 
+mod busy_time;
 mod cipher;
 mod compaction;
 mod completeness;

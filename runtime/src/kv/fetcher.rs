@@ -3,12 +3,13 @@
 //! On a fast disk, or with the index in the page cache, the hand-over would cost clients more than the
 //! read. So this also times the reads, and says whether one has lately been slow.
 
+use super::busy_time::busy_time;
 use super::handle::Handle;
 use bytes::Bytes;
 use nacre_store::{Fetch, Missing};
 use rocksdb::{DB, PerfContext, PerfMetric, ReadOptions, ReadTier};
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::task::Waker;
 use std::thread;
@@ -18,6 +19,8 @@ use std::time::{Duration, Instant};
 const SLOW_READ: Duration = Duration::from_millis(4);
 /// The index counts as slow for so long after such a read.
 const SLOW_PERIOD: Duration = Duration::from_secs(600);
+/// After a read that took long, so many more are examined for the cause.
+const EXAMINED_READS: u32 = 1024;
 /// A range is read ahead by a full page of an omap, and stays small beside the cache.
 const RANGE_ROWS_MAX: usize = 1024;
 const RANGE_BYTES_MAX: usize = 256 << 10;
@@ -38,6 +41,7 @@ pub(crate) struct Fetches {
     /// The reactor asks for this with every request, so it needs no lock and no clock.
     is_slow: AtomicBool,
     is_closing: AtomicBool,
+    reads_to_examine: AtomicU32,
 }
 
 impl Fetches {
@@ -46,15 +50,28 @@ impl Fetches {
     }
 
     fn timed<T>(&self, read: impl FnOnce() -> T) -> T {
+        let examined =
+            self.reads_to_examine.try_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+        let busy_before = examined.ok().map(|_| busy_time());
         let (began, blocks_before) = (Instant::now(), blocks_read());
         let result = read();
 
-        // A read from memory also takes long if the thread is preempted, as it is on a busy host.
-        if began.elapsed() > SLOW_READ && blocks_read() != blocks_before {
+        let took = began.elapsed();
+        if took > SLOW_READ && blocks_read() != blocks_before {
+            let busy = busy_before.map(|before| busy_time().saturating_sub(before));
+            self.note_long_read(began, busy.map(|busy| took.saturating_sub(busy)));
+        }
+        result
+    }
+
+    /// Any read takes long if the thread is preempted, as it is on a busy host. Measuring how long it
+    /// has `slept` costs system calls, so the first long read only has the next ones examined.
+    fn note_long_read(&self, began: Instant, slept: Option<Duration>) {
+        self.reads_to_examine.store(EXAMINED_READS, Relaxed);
+        if slept.is_some_and(|slept| slept > SLOW_READ) {
             self.state().last_slow_read = Some(began);
             self.is_slow.store(true, Relaxed);
         }
-        result
     }
 
     /// Whether a fetch has ended. `waker` is woken at the end of each further one.
@@ -221,17 +238,28 @@ mod tests {
     }
 
     #[test]
-    fn a_long_read_counts_as_slow_only_if_it_has_read_a_file() {
+    fn a_long_read_is_suspect_only_if_it_has_read_a_file() {
         let dir = cold_index();
         let (kv, _flushes) = RocksKv::open(dir.path(), &KvConfig::default()).unwrap();
-        let makes_slow = |n| {
+        let is_suspect = |n| {
             let fetches = Fetches::default();
             fetches.timed(|| (kv.get(&key(n)).unwrap(), std::thread::sleep(SLOW_READ * 2)));
-            fetches.is_slow.load(Relaxed)
+            fetches.reads_to_examine.load(Relaxed) > 0
         };
 
         // The second row is in the block that the first has brought into the cache.
-        assert_eq!([makes_slow(0), makes_slow(1), makes_slow(8000)], [true, false, true]);
+        assert_eq!([is_suspect(0), is_suspect(1), is_suspect(8000)], [true, false, true]);
+    }
+
+    #[test]
+    fn a_long_read_counts_as_slow_only_if_it_has_slept() {
+        let fetches = Fetches::default();
+        let is_slow_after = |slept| {
+            fetches.note_long_read(std::time::Instant::now(), slept);
+            fetches.is_slow.load(Relaxed)
+        };
+        let slept = [None, Some(SLOW_READ / 2), Some(SLOW_READ * 2)];
+        assert_eq!(slept.map(is_slow_after), [false, false, true]);
     }
 
     #[test]
