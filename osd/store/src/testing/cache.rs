@@ -134,6 +134,15 @@ impl SimKv {
         cache.ended.push_back(token);
     }
 
+    /// Runs a checker's reads, which neither count as waits nor bring rows into memory.
+    #[doc(hidden)]
+    pub fn unobserved<T>(&self, look: impl FnOnce() -> T) -> T {
+        let is_modelled = std::mem::take(&mut self.cache().is_modelled);
+        let seen = look();
+        self.cache().is_modelled = is_modelled;
+        seen
+    }
+
     /// The keys for which a caller has had to wait since the last call.
     #[doc(hidden)]
     pub fn take_waits(&self) -> Vec<Vec<u8>> {

@@ -32,12 +32,15 @@ pub struct Ledger {
 pub(crate) fn maps(osd: &SimOsd, pg: &Pg) -> Vec<(ObjectId, StripeMap)> {
     let Some(pool) = osd.map().pool(pg.id.pool) else { return Vec::new() };
     let (first, end) = ObjectId::pg_key_range(pg.id, pool.pg_num);
-    let objects = osd.store().list(&first, true, &end, usize::MAX).unwrap_or_default();
     let with_map = |object: ObjectId| {
         let value = osd.store().attr(&object, STRIPES_ATTR.as_bytes()).ok().flatten();
         (object, value.and_then(StripeMap::decode).unwrap_or_default())
     };
-    objects.into_iter().filter(|object| !pg.missing.contains(object)).map(with_map).collect()
+
+    osd.store().kv().unobserved(|| {
+        let objects = osd.store().list(&first, true, &end, usize::MAX).unwrap_or_default();
+        objects.into_iter().filter(|object| !pg.missing.contains(object)).map(with_map).collect()
+    })
 }
 
 /// The call and the body, if the packet is about shards.
