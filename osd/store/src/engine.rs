@@ -50,7 +50,7 @@ impl<K: Kv> ObjectStore for Store<K> {
         layer.transactions += 1;
         layer.tokens.push(token);
         self.stats.transactions += 1;
-        self.cache.evict();
+        self.trim_caches();
         if self.journal.in_flight.is_none() || !self.merges.is_empty() {
             self.maintain();
         }
@@ -343,6 +343,7 @@ impl<K: Kv> ObjectStore for Store<K> {
     }
 
     fn poll_event(&mut self) -> Option<StoreEvent> {
+        self.end_rehearsed_work();
         self.events.pop_front()
     }
 

@@ -67,6 +67,8 @@ pub trait Fetch {
 #[derive(Debug, Default)]
 pub(crate) struct Rehearsal {
     is_on: bool,
+    /// One has found all its rows, and the work that relies on that may still be under way.
+    is_relied_on: bool,
     missing: Mutex<Vec<Missing>>,
 }
 
@@ -135,7 +137,26 @@ impl<K: Kv> Store<K> {
         self.overlay.rehearsal.is_on = true;
         work(self);
         self.overlay.rehearsal.is_on = false;
-        self.overlay.rehearsal.missing().is_empty()
+
+        let has_rows = self.overlay.rehearsal.missing().is_empty();
+        self.overlay.rehearsal.is_relied_on |= has_rows;
+        has_rows
+    }
+
+    /// Brings the decoded caches back within their bounds. Rehearsed work can have many transactions,
+    /// and the first must not evict what the rehearsal has found there for the last.
+    pub(crate) fn trim_caches(&mut self) {
+        if !self.overlay.rehearsal.is_relied_on {
+            self.cache.evict();
+            self.references.evict();
+        }
+    }
+
+    /// The caller is back in its loop, so no rehearsed work is under way.
+    pub(crate) fn end_rehearsed_work(&mut self) {
+        if std::mem::take(&mut self.overlay.rehearsal.is_relied_on) {
+            self.trim_caches();
+        }
     }
 
     pub(crate) fn start_fetch(&mut self, token: u64) {
@@ -209,9 +230,13 @@ impl<K: Kv> Store<K> {
     }
 
     fn touch_omap<'k>(&self, id: &ObjectId, names: impl Iterator<Item = &'k Bytes>) {
-        if let Ok(omap @ 1..) = self.with_onode(id, 0, |onode| onode.omap) {
-            names.for_each(|name| _ = self.numbered_row(omap, &keys::omap(omap, name)));
+        let found = self.with_onode(id, (0, None), |onode| (onode.omap, onode.omap_bytes));
+        let Ok((omap @ 1.., bytes)) = found else { return };
+
+        if bytes.is_none() && self.superblock.level().has(Feature::OmapUsage) {
+            let _ = self.count_omap(omap);
         }
+        names.for_each(|name| _ = self.numbered_row(omap, &keys::omap(omap, name)));
     }
 
     fn touch_blocks(&self, id: &ObjectId, bytes: Range<u64>, what: Use) {

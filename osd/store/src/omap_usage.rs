@@ -144,7 +144,7 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
-    fn count_omap(&self, number: u64) -> Result<u64, KvError> {
+    pub(crate) fn count_omap(&self, number: u64) -> Result<u64, KvError> {
         let ((first, end), mut bytes) = (keys::omap_range(number), 0);
         self.overlay.scan(&self.kv, &first, &end, &mut |key, value| {
             bytes += pair_bytes(key, value);

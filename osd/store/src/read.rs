@@ -160,7 +160,7 @@ impl<K: Kv> Store<K> {
                 self.reads.reads.insert(number, read);
             }
         }
-        self.cache.evict();
+        self.trim_caches();
     }
 
     fn plan(

@@ -339,7 +339,7 @@ impl<K: Kv> Store<K> {
             .and_then(|()| self.plan_moves(rewrite, &mut family));
         let result = plan.map(|plan| act(self, &mut family, plan));
         family.into_iter().for_each(|(id, object)| self.close(&id, object));
-        self.cache.evict();
+        self.trim_caches();
         result
     }
 

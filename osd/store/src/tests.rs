@@ -10,6 +10,7 @@ mod growth;
 mod host;
 mod omap_usage;
 mod ordering;
+mod rehearsals;
 mod rewrites;
 mod shards;
 mod sharing;

@@ -69,14 +69,17 @@ impl ReferenceCache {
         self.chunks.get(&chunk)
     }
 
-    /// Keeps a chunk's counts in place of those it had. If that makes too many, the oldest chunk
-    /// goes.
+    /// Keeps a chunk's counts in place of those it had.
     pub fn put(&mut self, chunk: u64, references: References) {
         if self.chunks.insert(chunk, references).is_some() {
             return;
         }
         self.queue.push_back(chunk);
-        if self.queue.len() > self.chunks_max
+    }
+
+    /// Drops the oldest chunks while there are too many.
+    pub fn evict(&mut self) {
+        while self.queue.len() > self.chunks_max
             && let Some(first) = self.queue.pop_front()
         {
             self.chunks.remove(&first);
@@ -94,6 +97,7 @@ mod tests {
         let mut cache = ReferenceCache::new(2);
         for (chunk, n) in [(7, 1), (8, 2), (7, 3), (9, 4)] {
             cache.put(chunk, with(n));
+            cache.evict();
         }
         assert_eq!(
             (cache.get(7), cache.get(8), cache.get(9)),

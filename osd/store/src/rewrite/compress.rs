@@ -101,7 +101,7 @@ impl<K: Kv> Store<K> {
         let mut object = self.load(head)?;
         onode(&mut object).compression = algorithm as u32;
         self.close(head, object);
-        self.cache.evict();
+        self.trim_caches();
         self.overlay.top().transactions += 1;
         self.maintain();
         Ok(())
