@@ -173,8 +173,12 @@ impl Pg {
         id: u64,
         head: &ObjectId,
     ) -> Readiness {
+        // Telling a removal apart reads the index, and matters only if a member has no room.
+        let is_full = self.recovery.gate.too_full();
         let ready = match self.pipeline.get(id) {
-            Some(op) if op.write && self.only_removes(ctx, op) => self.ready_to_remove(ctx, head),
+            Some(op) if op.write && is_full && self.only_removes(ctx, op) => {
+                self.ready_to_remove(ctx, head)
+            }
             Some(op) if op.write => self.ready_to_write(ctx, head),
             _ => self.ready_to_read(ctx, head),
         };
