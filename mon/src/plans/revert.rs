@@ -2,7 +2,7 @@
 
 use super::layout::{self, Pin, Settings, Targets};
 use super::records::{self, Entry, State, Undo};
-use super::{forecast, split};
+use super::{conversion, forecast, split};
 use crate::balancer::{self, Usage, user_upmaps};
 use crate::commands::{Context, Done, Failure, pool};
 use crate::draft::Draft;
@@ -12,6 +12,7 @@ use nacre_admin::text::human_bytes;
 use nacre_crush::CrushMap;
 use nacre_types::{OsdId, PgId, PoolId, mutant};
 use nacre_wire::ErrorCode;
+use std::collections::BTreeSet;
 
 /// The changes in effect, newest first.
 fn in_effect(draft: &Draft<'_>) -> Vec<(u64, Entry)> {
@@ -168,7 +169,12 @@ fn reachable_targets(draft: &Draft<'_>, usage: &Usage<'_>) -> Result<Targets, St
             ));
         }
     }
-    match outcome.overfull.first() {
+
+    // The planner takes new shards for copies of the old ones. `conversion::check_room` judges those.
+    let next = forecast::next_map(draft).map_err(|failure| failure.message)?;
+    let rewritten = outcome.targets.iter().filter(|(pg, _)| conversion::rewrites(map, &next, **pg));
+    let converting = BTreeSet::from_iter(rewritten.flat_map(|(_, osds)| osds));
+    match outcome.overfull.iter().find(|osd| !converting.contains(osd)) {
         Some(osd) => {
             Err(format!("{osd} would pass the nearfull ratio. Delete data, or raise the ratio"))
         }

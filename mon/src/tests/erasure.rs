@@ -299,6 +299,20 @@ fn conversions_are_planned_applied_and_reverted() {
 }
 
 #[test]
+fn a_revert_to_smaller_shards_needs_only_their_room() {
+    let mut world = coded(6, "4+2");
+    (0..2).for_each(|_| Reports::clean(&world, 0).send(&mut world));
+    world.ok(set("erasure", "2+1"));
+
+    // A shard of 2+1 would take an empty OSD past the nearfull ratio, but one of 4+2 is half as large.
+    let reports = Reports { shard_mb: 800, ..Reports::clean(&world, 0) };
+    world.ok(json!({"prefix": "osd set-nearfull-ratio", "ratio": 0.7}));
+    (0..2).for_each(|_| reports.send(&mut world));
+    world.ok(json!({"prefix": "plan revert"}));
+    assert_eq!(targets(&world).len(), 6);
+}
+
+#[test]
 fn shards_follow_the_pools_rule_until_they_have_their_own() {
     let mut world = coded(3, "2+1");
     world.ok(json!({"prefix": nacre_admin::crush::RuleCreate::WORDS, "name": "other"}));
