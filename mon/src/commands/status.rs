@@ -7,7 +7,7 @@ use crate::erasure::user_pools;
 use crate::health;
 use crate::leader::PoolUse;
 use crate::service::Service;
-use nacre_admin::erasure::{CodedPool, FullSpace};
+use nacre_admin::erasure::{CodedPool, FullSpace, setting, ungrouped_rule};
 use nacre_admin::follow::LogFrom;
 use nacre_admin::full_status::FullOverview;
 use nacre_admin::space::CompressedPool;
@@ -62,7 +62,10 @@ fn coded_pools(state: &Service, context: &Context<'_>) -> Vec<CodedPool> {
     let coded = state.osdmap.pools().filter(|(_, pool)| pool.shard_pool().is_some());
     let rows = coded.map(|(id, pool)| {
         let (used, mut row) = (usage.get(&id).copied().unwrap_or_default(), CodedPool::default());
-        row.erasure = pool.erasure().map_or("none".into(), |profile| profile.to_string());
+        let shards = pool.shard_pool().and_then(|shards| state.osdmap.pool(shards));
+        let rule = shards.and_then(|shards| state.osdmap.crush().rule(shards.rule));
+        let per_host = rule.map_or(1, |rule| ungrouped_rule(&rule.name).1);
+        row.erasure = pool.erasure().map_or("none".into(), |it| setting(&it.to_string(), per_host));
         (row.pool, row.raw_bytes) = (pool.name.clone(), raw_bytes(pool, &used));
         (row.coded_bytes, row.replicated_bytes) = (used.coded, used.bytes - used.coded);
         (row.dead_bytes, row.backlog_bytes) = (used.dead_bytes, used.backlog_bytes);
