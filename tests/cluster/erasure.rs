@@ -92,6 +92,27 @@ fn reads_survive_m_lost_osds_and_fail_with_one_more() -> Result<()> {
 }
 
 #[test]
+fn three_hosts_with_two_shards_each_survive_the_loss_of_one() -> Result<()> {
+    let (_alone, cluster) = (alone(), with_file("3")?);
+    for osd in 3..6 {
+        let (dir, host) = (cluster.dir().join(format!("osd.{osd}")), osd % 3);
+        let place = format!("--dir {} --host dev-{host} --address 127.0.0.1:0", dir.display());
+        cluster.line(&format!("osd format --size 1G {place}"))?;
+        cluster.dev("start", &format!("osd.{osd}"))?;
+    }
+    let create = "pool create data --pg-num 2 --erasure 4+2,per_host=2";
+    wait_for("six OSDs", TIMEOUT, || cluster.line(create).map(|_| true))?;
+    cluster.wait_clean(TIMEOUT)?;
+    cluster.line("image import in data/vm")?;
+    wait_for_space(&cluster, 3 * BYTES / 2)?;
+    says(&cluster.line("df")?, &["4+2,per_host=2"])?;
+
+    ["osd.1", "osd.4"].iter().try_for_each(|osd| cluster.dev("kill", osd))?;
+    check(&cluster, "image export data/vm")?;
+    cluster.assert_no_panic()
+}
+
+#[test]
 fn two_shards_that_are_damaged_in_different_rows_are_repaired() -> Result<()> {
     let (_alone, cluster) = (alone(), with_file("3")?);
     let data = noise(2, 1 << 20);
@@ -113,12 +134,26 @@ fn two_shards_that_are_damaged_in_different_rows_are_repaired() -> Result<()> {
         }
         file.sync_all()?;
     }
+    cluster.line("osd set norecover")?;
     cluster.line("pg deep-scrub 1.0")?;
     wait_for("both to be found", TIMEOUT, || {
         let logs = ["osd.0", "osd.1", "osd.2"].map(|osd| cluster.log(osd));
         Ok(logs.iter().filter(|log| log.contains("a shard is to be replaced")).count() == 2)
     })?;
     check(&cluster, "object get data/o")?;
+
+    // The stripe has too few intact shards, but every row can be decoded.
+    wait_for("the stripe to be counted", TIMEOUT, || {
+        Ok(cluster
+            .command(&["health", "detail"])
+            .output()?
+            .stdout
+            .windows(7)
+            .any(|it| it == b"UNFOUND"))
+    })?;
+    wait_for("a list without losses", TIMEOUT, || cluster.line("losses").map(|_| true))?;
+
+    cluster.line("osd unset norecover")?;
     wait_for("the repair", TIMEOUT, || {
         Ok(cluster.pg_states()?.iter().all(|it| it == "active+clean"))
     })?;

@@ -13,6 +13,7 @@
 mod buckets;
 mod files;
 mod images;
+mod trials;
 
 use anyhow::ensure;
 use futures_util::{StreamExt as _, stream};
@@ -133,6 +134,7 @@ pub async fn find(cluster: &Cluster, scope: Scope) -> anyhow::Result<Losses> {
     let mut search = Search { cluster, map, scope, down, found, unknown, s3_garbage };
 
     for mut group in search.ask_primaries().await? {
+        group.drop_readable().await;
         search.name_files(&mut group).await;
         if !matches!(scope, Scope::Tree(_)) {
             search.name_images(&mut group).await;

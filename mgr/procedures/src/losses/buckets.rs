@@ -62,9 +62,9 @@ impl Search<'_> {
         }
         group.objects.retain(|it| blob_of(&it.name).is_none_or(|id| !wanted.named.contains(id)));
 
-        // Only a complete search shows that no key has a piece.
+        // Only a complete search shows that no key has a piece. In another pool, such a name is a user's.
         let is_complete = self.unknown.len() == unknown_before;
-        if is_complete && group.objects.iter().any(|it| blob_of(&it.name).is_some()) {
+        if is_s3 && is_complete && group.objects.iter().any(|it| blob_of(&it.name).is_some()) {
             self.s3_garbage.insert(group.path());
         }
     }
