@@ -16,9 +16,14 @@ const IMAGE_BYTES: u64 = 4 << 30;
 const OVERWRITES: Load = Load { rw: "randwrite", block: 4096, depth: 32 };
 /// The first half lets the space settle.
 const OVERWRITE_SECONDS: u32 = 160;
-/// For `full`: all disks together, and the time that lets the space settle and then is measured.
-const FULL_RAW_GIB: u32 = 6;
-const FULL_SECONDS: f64 = 40.0;
+/// For `full`: all disks together. Replaced shards wait about a second for their deletion, so on
+/// smaller disks they take much of the room between 88 % and the full ratio.
+const FULL_RAW_GIB: u32 = 18;
+/// The writes that let the space settle, and those that are then measured. Stripes are recoded from
+/// 8 % of dead blocks on, and these are 15 and 10 % of the smaller image.
+const FULL_WRITES: [f64; 2] = [240e3, 160e3];
+const FULL_TURN_SECONDS: f64 = 10.0;
+const CEPH_SECONDS: u32 = 40;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub fn main(words: &[&str]) -> anyhow::Result<ExitCode> {
@@ -65,9 +70,17 @@ fn overwrite_rate(program: &Path, (k, m): (u32, u32), share: f64) -> anyhow::Res
         number(&stats, "/stats/total_bytes")? * share - number(&stats, "/stats/total_used_bytes")?;
     import(&cluster, (raw * f64::from(k) / f64::from(k + m)) as u64)?;
 
-    let rate = || run_image_bench(cluster.command(&[]), &OVERWRITES, FULL_SECONDS);
-    rate()?;
-    Ok(rate()?.per_second)
+    let rate_of = |writes: f64| {
+        let mut rates: Vec<f64> = Vec::new();
+        while rates.iter().sum::<f64>() * FULL_TURN_SECONDS < writes {
+            let turn = run_image_bench(cluster.command(&[]), &OVERWRITES, FULL_TURN_SECONDS)?;
+            rates.push(turn.per_second);
+        }
+        eprintln!("{k}+{m} at {:.0} %, each turn: {rates:.0?}", share * 100.0);
+        anyhow::Ok(rates.iter().sum::<f64>() / rates.len() as f64)
+    };
+    rate_of(FULL_WRITES[0])?;
+    rate_of(FULL_WRITES[1])
 }
 
 /// The same for Ceph, whose daemons end with their namespaces. Its pool is almost empty, which can only
@@ -78,7 +91,7 @@ fn ceph_rate((k, m): (u32, u32)) -> anyhow::Result<f64> {
         "ip link set lo up; \"$0\" secure 4K {k} {m} >&2
          CEPH_CONF=ceph.conf fio --name=load --ioengine=rbd --pool=rbd --rbdname=bench --thread \
              --rw={rw} --bs={block} --iodepth={depth} --time_based --ramp_time=10 \
-             --runtime={FULL_SECONDS} --output-format=json --output=load.json"
+             --runtime={CEPH_SECONDS} --output-format=json --output=load.json"
     );
 
     let folder = tempfile::tempdir()?;
