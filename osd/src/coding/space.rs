@@ -92,7 +92,10 @@ impl Pg {
         let pressure = permille + PRESSURE_STEP * u32::from(is_tight);
         let lowest = self.coding.lowest_pressure;
         let has_risen = pressure >= lowest + PRESSURE_STEP || permille == 1000 && pressure > lowest;
-        if has_risen {
+
+        // Under overwrites the pressure goes up and down all the time. Those request surveys themselves,
+        // and each has its own stripe looked at, so only a full OSD justifies an earlier one.
+        if has_risen && (permille == 1000 || self.coding.survey_at.is_none()) {
             self.survey_soon(ctx.now);
         }
         // Writes would fail before that survey has found what there is to free.

@@ -16,7 +16,7 @@ use nacre_erasure::messages::Body;
 use nacre_store::ObjectStore;
 use nacre_types::{Instant, OsdId, Outbox};
 use nacre_wire::ObjectName;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// With more waiting, the reactor waits for the rows itself, which slows the senders down.
 const CALLS_MAX: usize = 1024;
@@ -47,8 +47,8 @@ fn rehearse(store: &dyn ObjectStore, packet: &ShardPacket) {
             let _ = store.list(&list.after, false, &list.end, BATCH_MAX);
         }
         Some(Body::Confirm(confirm)) => {
-            for shard in decode(&confirm.shards) {
-                let _ = Sharers::load(store, packet.pg.pool, shard.hash);
+            for hash in BTreeSet::from_iter(decode(&confirm.shards).iter().map(|it| it.hash)) {
+                let _ = Sharers::load(store, packet.pg.pool, hash);
             }
         }
         Some(Body::List(_) | Body::Reply(_) | Body::Stray(())) | None => {}
