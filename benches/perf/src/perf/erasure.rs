@@ -19,9 +19,10 @@ const OVERWRITE_SECONDS: u32 = 160;
 /// For `full`: all disks together. Replaced shards wait about a second for their deletion, so on
 /// smaller disks they take much of the room between 88 % and the full ratio.
 const FULL_RAW_GIB: u32 = 18;
-/// The writes that let the space settle, and those that are then measured. Stripes are recoded from
-/// 8 % of dead blocks on, and these are 15 and 10 % of the smaller image.
-const FULL_WRITES: [f64; 2] = [240e3, 160e3];
+/// The shares of the image that are overwritten before and while the rate is measured. After the import,
+/// all stripes wear at the same pace, and it takes two rounds of recodes to spread their ages.
+const SETTLING_SHARE: f64 = 0.2;
+const MEASURED_SHARE: f64 = 0.08;
 const FULL_TURN_SECONDS: f64 = 10.0;
 const CEPH_SECONDS: u32 = 40;
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -68,9 +69,11 @@ fn overwrite_rate(program: &Path, (k, m): (u32, u32), share: f64) -> anyhow::Res
     let stats = cluster.json(&["df"])?;
     let raw =
         number(&stats, "/stats/total_bytes")? * share - number(&stats, "/stats/total_used_bytes")?;
-    import(&cluster, (raw * f64::from(k) / f64::from(k + m)) as u64)?;
+    let bytes = raw * f64::from(k) / f64::from(k + m);
+    import(&cluster, bytes as u64)?;
 
-    let rate_of = |writes: f64| {
+    let rate_of = |overwritten: f64| {
+        let writes = overwritten * bytes / OVERWRITES.block as f64;
         let mut rates: Vec<f64> = Vec::new();
         while rates.iter().sum::<f64>() * FULL_TURN_SECONDS < writes {
             let turn = run_image_bench(cluster.command(&[]), &OVERWRITES, FULL_TURN_SECONDS)?;
@@ -79,8 +82,8 @@ fn overwrite_rate(program: &Path, (k, m): (u32, u32), share: f64) -> anyhow::Res
         eprintln!("{k}+{m} at {:.0} %, each turn: {rates:.0?}", share * 100.0);
         anyhow::Ok(rates.iter().sum::<f64>() / rates.len() as f64)
     };
-    rate_of(FULL_WRITES[0])?;
-    rate_of(FULL_WRITES[1])
+    rate_of(SETTLING_SHARE)?;
+    rate_of(MEASURED_SHARE)
 }
 
 /// The same for Ceph, whose daemons end with their namespaces. Its pool is almost empty, which can only
