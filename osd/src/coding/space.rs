@@ -38,6 +38,8 @@ const FORCING_OVERLAP_PERMILLE: u32 = 10;
 const OVERLAP_ROOM_PERMILLE: u32 = 4;
 /// After the pressure has risen by this much, a survey looks for the stripes that are worn now.
 const PRESSURE_STEP: u32 = 100;
+/// That can be a survey which is planned anyway, if it begins within this time.
+const SURVEY_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The limits of the module's table, in permille.
 #[derive(Clone, Copy)]
@@ -94,8 +96,9 @@ impl Pg {
         let has_risen = pressure >= lowest + PRESSURE_STEP || permille == 1000 && pressure > lowest;
 
         // Under overwrites the pressure goes up and down all the time. Those request surveys themselves,
-        // and each has its own stripe looked at, so only a full OSD justifies an earlier one.
-        if has_risen && (permille == 1000 || self.coding.survey_at.is_none()) {
+        // and one that is near serves as well, unless the OSD is full.
+        let is_near = self.coding.survey_at.is_some_and(|at| at <= ctx.now + SURVEY_WAIT_MAX);
+        if has_risen && (permille == 1000 || !is_near) {
             self.survey_soon(ctx.now);
         }
         // Writes would fail before that survey has found what there is to free.
