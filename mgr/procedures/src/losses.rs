@@ -133,8 +133,10 @@ pub async fn find(cluster: &Cluster, scope: Scope) -> anyhow::Result<Losses> {
     let (down, found, unknown, s3_garbage) = Default::default();
     let mut search = Search { cluster, map, scope, down, found, unknown, s3_garbage };
 
-    for mut group in search.ask_primaries().await? {
-        group.drop_readable().await;
+    let mut groups = search.ask_primaries().await?;
+    search.drop_readable(&mut groups).await;
+
+    for mut group in groups {
         search.name_files(&mut group).await;
         if !matches!(scope, Scope::Tree(_)) {
             search.name_images(&mut group).await;
