@@ -19,8 +19,8 @@ use std::time::{Duration, Instant};
 const SLOW_READ: Duration = Duration::from_millis(4);
 /// The index counts as slow for so long after such a read.
 const SLOW_PERIOD: Duration = Duration::from_secs(600);
-/// After a read that took long, so many more are examined for the cause.
-const EXAMINED_READS: u32 = 1024;
+/// After a read that took long, so many more are examined for the cause. Most may come from memory.
+const EXAMINED_READS: u32 = 16 << 10;
 /// A range is read ahead by a full page of an omap, and stays small beside the cache.
 const RANGE_ROWS_MAX: usize = 1024;
 const RANGE_BYTES_MAX: usize = 256 << 10;
