@@ -29,7 +29,13 @@ fn coded_pools_keep_all_guarantees() {
 
 #[test]
 fn a_guest_overwrites_a_nearly_full_pool() {
+    nacre_types::arm(1, false);
     assert_eq!(drills::overwrites((2, 1), 1, false, false), Ok(()));
+
+    let marks = nacre_types::disarm();
+    for mark in ["erasure: a write waits for space", "erasure: a job is forced"] {
+        assert!(marks.contains_key(mark), "the drill never reaches '{mark}'");
+    }
 }
 
 #[test]
