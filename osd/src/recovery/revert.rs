@@ -99,12 +99,12 @@ impl Pg {
     /// What a missing object could be reverted to, or why it could not.
     pub(super) fn revert_outlook(&self, object: &ObjectId) -> Result<Outlook, &'static str> {
         let missing = self.missing.get(object).ok_or("it is not missing")?;
-        if !object.snap.is_head() {
-            return Err("it is a clone: it only goes together with its head, or is deleted");
-        }
         let theirs = self.peers.values().filter(|peer| peer.info.last_backfill.covers(object));
         let theirs = theirs.filter_map(|peer| peer.missing.get(object));
         let to = theirs.chain([missing]).map(|copy| copy.have).max().unwrap_or_default();
+        if !object.snap.is_head() && !self.has_same_content_since(object, to) {
+            return Err("it is a clone: it only goes together with its head, or is deleted");
+        }
         let unseen = self.recovery.unseen.get(object).filter(|(need, _)| *need == missing.need);
         let seen = unseen.map_or(missing.need, |(_, seen)| *seen);
         let reached =
@@ -135,6 +135,14 @@ impl Pg {
         Ok(Outlook { to, harmless: to >= seen, clones })
     }
 
+    /// Whether a clone existed at that version, and has only been trimmed or recoded since. Neither
+    /// changes its content, so the earlier copies are as good as the one that is lost.
+    fn has_same_content_since(&self, clone: &ObjectId, version: EVersion) -> bool {
+        let later = |entry: &&Entry| entry.version > version && entry.object == *clone;
+        version != EVersion::ZERO
+            && self.log.entries().filter(later).all(|entry| entry.kind == LogKind::Modify)
+    }
+
     /// All members learn that the object is again what it was.
     pub(super) fn revert(
         &mut self,
@@ -162,7 +170,7 @@ impl Pg {
         }
         undo(object, missing.need, outlook.to);
         let encoded = entries.iter().map(Entry::encode).collect();
-        self.replicate(ctx, object.clone(), t, encoded, None);
+        self.replicate(ctx, object.head(), t, encoded, None);
         for osd in self.replicas() {
             if let Some(peer) = self.peers.get_mut(&osd)
                 && peer.info.last_backfill.covers(object)

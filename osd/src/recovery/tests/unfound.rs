@@ -77,6 +77,50 @@ fn what_nobody_has_seen_can_be_reverted_without_losing_anything() {
     assert!(order(&mut c, "mark_unfound_lost", json!({"mode": "revert"})).is_err());
 }
 
+#[test]
+fn a_clone_whose_trim_nobody_has_seen_is_reverted_with_its_content() {
+    let (mut c, x) = (Cluster::new(3, 3, 1), object("x"));
+    let clone = x.at(nacre_types::SnapId(2));
+    c.write(&x, 0, bytes(1, 5000));
+    let op = ObjectOpKind::Write(Extent { offset: 0, length: 300 });
+    let write = c.request_under(&x, &[2, 1], vec![op], Data::checksummed(0, bytes(3, 300).into()));
+    assert_eq!(c.answer(write).0.code, ErrorCode::Ok as i32);
+    c.settle();
+
+    // Only the primary trims the first snapshot, and it dies before the others have recovered that.
+    let primary = c.primary(PG);
+    let head = |c: &Cluster| c.osds[&primary].pg(PG).unwrap().log.head();
+    let before = head(&c);
+    c.dropped = Some("RepOp");
+    c.change(|map, step| {
+        let mut pool = map.pool(POOL).unwrap().clone();
+        pool.removed_snaps = vec![SnapRange { start: 1, length: 1 }];
+        step.pools.insert(POOL, Some(pool));
+    });
+    c.run_until("the primary has trimmed", |c| head(c) > before);
+    let others: Vec<OsdId> = c.osds.keys().copied().filter(|&osd| osd != primary).collect();
+    others.iter().for_each(|&osd| c.kill(osd));
+    c.dropped = Some("Push");
+    others.iter().for_each(|&osd| c.start(osd));
+    c.run_until("the others have the log", |c| {
+        others.iter().all(|osd| c.osds[osd].pg(PG).is_some_and(|pg| pg.missing.len() == 2))
+    });
+    let until = c.now + std::time::Duration::from_millis(100);
+    c.run_until("that is durable", |c| c.now >= until);
+    c.kill(primary);
+    c.dropped = None;
+    c.run_until("both are unfound", |c| unfound(c) == 2);
+    let until = c.now + std::time::Duration::from_secs(10);
+    c.run_until("the old primary's lease has ended", |c| c.now >= until);
+
+    let done = order(&mut c, "mark_unfound_lost", json!({"mode": "revert"})).unwrap();
+    assert_eq!(done["reverted"], 2, "{done}");
+    assert_eq!(c.read(&clone), bytes(1, 5000));
+    c.start(primary);
+    c.settle();
+    c.assert_copies_agree();
+}
+
 /// The version it goes back to lies behind the log's tail, and what is undone would, as others are
 /// written all the time.
 #[test]
