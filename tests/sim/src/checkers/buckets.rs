@@ -26,6 +26,7 @@ pub fn check(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
     }
     let history = history.clone();
     pass(cluster, 1);
+    cluster.run_for(NOTICED);
     admin(cluster, LIMIT, "bucket: once more", |handle| async move {
         let store = open(&handle).await?;
         let Some(bucket) = find(&store).await? else { return Ok(()) };
@@ -35,6 +36,7 @@ pub fn check(cluster: &mut SimCluster, history: &Shared) -> Result<(), String> {
         buckets::remove(&bucket).await.map_err(|error| format!("removing it: {error}"))
     })?;
     pass(cluster, 2);
+    cluster.run_for(NOTICED);
     admin(cluster, LIMIT, "bucket: clearing away", |handle| async move {
         let store = open(&handle).await?;
         let left = buckets::left(&store).await.map_err(|error| error.to_string())?;
