@@ -14,12 +14,20 @@ pub struct Blocks([u64; WORDS]);
 
 impl Blocks {
     pub fn of(range: Range<usize>) -> Blocks {
+        let mut blocks = Blocks::default();
+        blocks.insert(range);
+        blocks
+    }
+
+    fn insert(&mut self, range: Range<usize>) {
         // The bits of one word that stand for blocks before `end`.
         let below = |end: usize, word: usize| match end.saturating_sub(64 * word) {
             64.. => u64::MAX,
             bits => (1 << bits) - 1,
         };
-        Blocks(std::array::from_fn(|word| below(range.end, word) & !below(range.start, word)))
+        for word in range.start / 64..range.end.div_ceil(64).min(WORDS) {
+            self.0[word] |= below(range.end, word) & !below(range.start, word);
+        }
     }
 
     /// Those of the blocks `first..end` of an object that lie in a window.
@@ -87,12 +95,24 @@ impl Blocks {
     /// The start and end of each run as 16-bit numbers if that is shorter, and else the bitmap.
     /// Only a bitmap has `BITMAP_BYTES`, so the length tells the two forms apart.
     pub(crate) fn encode(self) -> Vec<u8> {
-        if self.runs().nth(BITMAP_BYTES / 4 - 1).is_some() {
-            return self.0.iter().flat_map(|word| word.to_le_bytes()).collect();
+        let runs: usize = self.run_count();
+        if runs >= BITMAP_BYTES / 4 {
+            return self.0.map(u64::to_le_bytes).as_flattened().to_vec();
         }
 
-        let bounds = self.runs().flat_map(|run| [run.start as u16, run.end as u16]);
-        bounds.flat_map(u16::to_le_bytes).collect()
+        let mut bytes: Vec<u8> = Vec::with_capacity(4 * runs);
+        for run in self.runs() {
+            bytes.extend_from_slice(&(run.start as u16).to_le_bytes());
+            bytes.extend_from_slice(&(run.end as u16).to_le_bytes());
+        }
+        bytes
+    }
+
+    /// Counts the blocks whose predecessor is not in the set.
+    fn run_count(&self) -> usize {
+        let before =
+            |at: usize| self.0[at] << 1 | at.checked_sub(1).map_or(0, |it| self.0[it] >> 63);
+        (0..WORDS).map(|at| (self.0[at] & !before(at)).count_ones() as usize).sum()
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Blocks> {
@@ -102,10 +122,15 @@ impl Blocks {
         }
 
         let (runs, []) = bytes.as_chunks() else { return None };
-        runs.iter().try_fold(Blocks::default(), |all, &[a, b, c, d]| {
+        let mut blocks = Blocks::default();
+        for &[a, b, c, d] in runs {
             let [start, end] = [[a, b], [c, d]].map(u16::from_le_bytes).map(usize::from);
-            (start < end && end <= WINDOW_BLOCKS).then(|| all | Blocks::of(start..end))
-        })
+            if start >= end || end > WINDOW_BLOCKS {
+                return None;
+            }
+            blocks.insert(start..end);
+        }
+        Some(blocks)
     }
 }
 
