@@ -17,7 +17,7 @@
 //! What the receiver has under another name, as clones share it, is not sent again ([`origin`]).
 //!
 //! What nobody has is unfound ([`unfound`]): an administrator may give up its newest version
-//! ([`revert`]).
+//! ([`revert`]). A copy with unacknowledged writes is the last resort ([`salvage`]).
 //!
 //! A source whose disk returns bad bytes, or none, is one that misses the object: another one is
 //! asked, and the bad copy is written anew. A disk that gave none is asked again when nobody else
@@ -33,6 +33,7 @@ mod origin;
 mod parents;
 mod revert;
 mod rows;
+pub(crate) mod salvage;
 pub(crate) mod siblings;
 mod sink;
 mod unfound;

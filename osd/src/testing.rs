@@ -455,7 +455,7 @@ impl Cluster {
         }
     }
 
-    fn ask(&mut self, request: u64) {
+    pub(crate) fn ask(&mut self, request: u64) {
         let mut packet = self.asked[&request].clone();
         packet.epoch = self.map.epoch();
         let pg = packet.pg.expect("requests name their PG");

@@ -116,6 +116,13 @@ impl<S: ObjectStore> Osd<S> {
                 let packet = ShardPacket::bounded(pg, packet.epoch, put, packet.data);
                 self.on_shard_packet(now, osd, packet, out);
             }
+            // The primary repeats a query that comes too early.
+            (Extension::SalvageQuery(query), &EntityName::Osd(osd), Some(id)) => {
+                self.with_pg(now, out, id, |pg, ctx| pg.on_salvage_query(ctx, osd, query));
+            }
+            (Extension::SalvageOffer(offer), &EntityName::Osd(osd), Some(id)) => {
+                self.with_pg(now, out, id, |pg, ctx| pg.on_salvage_offer(ctx, osd, &offer));
+            }
             (other, ..) => {
                 let error = ExtensionError::Unhandled { kind: other.kind() };
                 self.refuse_extension(&from, &packet, &error, out);

@@ -138,6 +138,7 @@ impl Pg {
             Ok(merged) => {
                 let mut t = Transaction::new(self.id);
                 self.note_removals(ctx, &mut t, &merged.remove);
+                self.note_discarded(ctx, &mut t, &merged.divergent);
                 persist::merged(&mut t, &merged, &self.log, &self.missing);
                 if !self.info.exists {
                     self.info.exists = true;

@@ -131,6 +131,7 @@ impl Pg {
                 self.missing.note_seen(&object, unseen.need, unseen.seen);
             }
             self.note_removals(ctx, &mut t, &merged.remove);
+            self.note_discarded(ctx, &mut t, &merged.divergent);
             persist::merged(&mut t, &merged, &self.log, &self.missing);
         }
         self.info.exists = true;

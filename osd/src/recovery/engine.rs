@@ -48,7 +48,9 @@ impl Pg {
                     }
                     Some(missing) => {
                         let may_have = missing.holds(reverts_to) || missing.may_be_read(need);
-                        may_have || mutant!(OldVersionPushed)
+                        may_have
+                            || self.has_adopted_copy(**osd, object)
+                            || mutant!(OldVersionPushed)
                     }
                 };
                 ctx.map.is_up(**osd)
@@ -125,7 +127,7 @@ impl Pg {
                     self.recovery_changed(ctx);
                 }
             }
-            Some(missing) if missing.holds(missing.reverts_to) => {
+            Some(missing) if self.can_take_reverted(object, missing) => {
                 if self.take_reverted(ctx, object) {
                     self.count_recovered(ctx);
                     self.start_pushes(ctx, object);
@@ -149,13 +151,15 @@ impl Pg {
         if let Some(clone) = self.clone_before_head(object, &[self.me]) {
             return self.recover_object(ctx, &clone);
         }
-        let differences = !self.recovery.in_full.contains(&(self.me, object.clone()));
+        let is_adopted = self.has_adopted_copy(from, object);
+        let differences =
+            !is_adopted && !self.recovery.in_full.contains(&(self.me, object.clone()));
         let relatives = super::siblings::relatives(object, ctx.map.level());
         let family = self.missing.family(relatives).filter(|_| differences);
         let family =
             family.filter_map(|one| Some(encode_missing(one, &self.missing.get(one)?))).collect();
         let theirs = self.peers.get(&from).and_then(|peer| peer.missing.get(object));
-        let held = theirs.is_some_and(|theirs| theirs.holds(missing.reverts_to));
+        let held = is_adopted || theirs.is_some_and(|theirs| theirs.holds(missing.reverts_to));
         let transfer = self.transfers.next_number();
         let pull = Pull {
             interval: self.interval().0,
@@ -321,7 +325,12 @@ impl Pg {
         let held_as = decode_version(pull.held_as);
         // What lies beyond the backfill mark tells by its version what it is: one version is one
         // content for ever.
-        let may_have = |missing: &Missing| missing.holds(held_as) || missing.may_be_read(version);
+        // So does a copy with discarded writes that a revert has adopted.
+        let may_have = |missing: &Missing| {
+            missing.holds(held_as)
+                || missing.may_be_read(version)
+                || held_as != EVersion::ZERO && held_as == missing.reverts_to
+        };
         let lacks = self.missing.get(&object).is_some_and(|missing| !may_have(&missing));
         if lacks && !mutant!(OldVersionPushed) {
             return refuse(self, ctx);

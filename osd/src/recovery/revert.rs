@@ -16,25 +16,30 @@
 //! `Best::seen_to`. Until a version that was not acknowledged before an interval began is on all
 //! members, nobody reads it either ([`Pg::unseen_lacking`]).
 
+use super::salvage::NOTE_ATTR;
 use crate::log::{Entry, Missing, MissingSet, encode_missing, persist};
-use crate::objects::ops::{INFO_ATTR, ObjectInfo};
+use crate::objects::ops::{INFO_ATTR, ObjectInfo, wire_version};
 use crate::objects::stored::{family, remove_object};
 use crate::pg::{Pg, PgContext};
 use nacre_store::StoreError;
 use nacre_types::{EVersion, ObjectId};
 use nacre_wire::Transaction;
 use nacre_wire::messages::{LogKind, MissingObject};
+use nacre_wire::op::OsdOpReply;
 use nacre_wire::transaction::Pair;
+use prost::Message as _;
 
 /// What reverting an unfound object would mean.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub(super) struct Outlook {
     /// The version it would have again; zero if it would not exist.
     pub to: EVersion,
     /// No client has seen what would be undone.
     pub harmless: bool,
     /// Clones that what would be undone has made, by their versions.
-    clones: Vec<(ObjectId, EVersion)>,
+    pub clones: Vec<(ObjectId, EVersion)>,
+    /// `to` is a version that peering has discarded, and these writes take effect with it.
+    pub adopted: Option<Vec<Entry>>,
 }
 
 impl Pg {
@@ -99,6 +104,9 @@ impl Pg {
     /// What a missing object could be reverted to, or why it could not.
     pub(super) fn revert_outlook(&self, object: &ObjectId) -> Result<Outlook, &'static str> {
         let missing = self.missing.get(object).ok_or("it is not missing")?;
+        if let Some(outlook) = self.salvage_outlook(object) {
+            return Ok(outlook);
+        }
         let theirs = self.peers.values().filter(|peer| peer.info.last_backfill.covers(object));
         let theirs = theirs.filter_map(|peer| peer.missing.get(object));
         let to = theirs.chain([missing]).map(|copy| copy.have).max().unwrap_or_default();
@@ -132,7 +140,7 @@ impl Pg {
         let made = undone.iter().filter(|entry| entry.kind == LogKind::Clone);
         let clones =
             made.filter_map(|entry| Some((entry.object.clone(), newest(&entry.object)?))).collect();
-        Ok(Outlook { to, harmless: to >= seen, clones })
+        Ok(Outlook { to, harmless: to >= seen, clones, adopted: None })
     }
 
     /// Whether a clone existed at that version, and has only been trimmed or recoded since. Neither
@@ -169,7 +177,17 @@ impl Pg {
             remove_object(ctx.store, &mut t, object)?;
         }
         undo(object, missing.need, outlook.to);
-        let encoded = entries.iter().map(Entry::encode).collect();
+        let mut encoded: Vec<_> = entries.iter().map(Entry::encode).collect();
+        // The answers follow the revert, or it would undo them.
+        let reverted = entries.last().map(|entry| entry.version).unwrap_or_default();
+        for write in outlook.adopted.iter().flatten() {
+            let mut reply = OsdOpReply::decode(&write.answer[..]).unwrap_or_default();
+            reply.version = Some(wire_version(reverted));
+            let answer = reply.encode_to_vec().into();
+            encoded
+                .push(Entry { answer, ..Entry::answer(object, version, write.request) }.encode());
+            version.seq += 1;
+        }
         self.replicate(ctx, object.head(), t, encoded, None);
         for osd in self.replicas() {
             if let Some(peer) = self.peers.get_mut(&osd)
@@ -182,7 +200,10 @@ impl Pg {
         for name in self.recovery.unfound.range(family(object)).cloned().collect::<Vec<_>>() {
             if name == *object || !self.missing.contains(&name) {
                 self.recovery.unfound.remove(&name);
-                self.recovery.tried.remove(&name);
+                let offer = self.recovery.tried.remove(&name).and_then(|it| it.salvage.offer);
+                if offer.is_some() && outlook.adopted.is_some() {
+                    self.recovery.tried.entry(name).or_default().salvage.offer = offer;
+                }
             }
         }
         Ok(())
@@ -202,6 +223,11 @@ impl Pg {
         }
     }
 
+    /// Whether the primary's disk should hold the version that the object was reverted to.
+    pub(super) fn can_take_reverted(&self, object: &ObjectId, missing: Missing) -> bool {
+        missing.holds(missing.reverts_to) || self.has_adopted_copy(self.me, object)
+    }
+
     /// What the primary's disk holds is what is needed: it gets the number. False if it is not
     /// there after all.
     pub(super) fn take_reverted(&mut self, ctx: &mut PgContext<'_>, object: &ObjectId) -> bool {
@@ -215,11 +241,20 @@ impl Pg {
                 return false;
             }
         };
-        let taken = match info.filter(|info| info.version() == missing.have) {
+        // The own offer is used once: if the copy is damaged too, another source must be found.
+        let is_adopted = self.has_adopted_copy(self.me, object);
+        if let Some(tried) = self.recovery.tried.get_mut(object).filter(|_| is_adopted) {
+            tried.salvage.offer = None;
+            tried.salvage.replied.insert(self.me);
+        }
+        let taken = match info.filter(|info| info.version() == missing.reverts_to) {
             Some(info) => {
                 let value = info.numbered(missing.need).to_attr();
                 let pair = Pair { key: INFO_ATTR.as_bytes().into(), value };
                 t.set_attrs(object, vec![pair]);
+                if is_adopted {
+                    t.remove_attrs(object, vec![NOTE_ATTR.into()]);
+                }
                 persist::remove_missing(&mut t, object);
                 self.missing.remove(object);
                 true

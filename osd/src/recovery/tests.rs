@@ -4,6 +4,7 @@ mod bad_copies;
 mod clones;
 mod gate;
 mod lacking;
+mod salvage;
 mod sources;
 mod thrash;
 mod unfound;

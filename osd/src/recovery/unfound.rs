@@ -9,7 +9,7 @@ use nacre_admin::osd_daemon::pg::{
     LostMode, MarkedLost, NotReverted, Revert, Source, Unfound, UnfoundObject,
 };
 use nacre_maps::OsdInfo;
-use nacre_types::{EVersion, Needs, ObjectId, OsdId};
+use nacre_types::{EVersion, Feature, Needs, ObjectId, OsdId};
 use nacre_wire::messages::{LogKind, LogLevel};
 use nacre_wire::{ErrorCode, Transaction};
 
@@ -36,7 +36,9 @@ impl Pg {
 
     /// Whether every copy of the object is damaged, so that to wait for one is in vain.
     pub(crate) fn is_damaged(&self, ctx: &PgContext<'_>, object: &ObjectId) -> bool {
-        self.is_damaged_here(object) && self.absent(ctx).is_empty()
+        self.is_damaged_here(object)
+            && self.absent(ctx).is_empty()
+            && !self.awaits_salvage(ctx, object)
     }
 
     /// The same of those copies that could be asked for.
@@ -59,17 +61,20 @@ impl Pg {
         if !std::mem::replace(&mut tried.told, true) {
             ctx.log(LogLevel::Warning, format!("PG {}: {object} at {need} is unfound", self.id));
         }
+        self.ask_for_offers(ctx, object);
         self.recovery_changed(ctx);
     }
 
     /// Unfound objects for which a source turned up, or that a disk may give after all, are missing
     /// ones again.
     pub(super) fn look_for_unfound(&mut self, ctx: &mut PgContext<'_>) {
+        self.salvage_tick(ctx);
         for object in self.recovery.unfound.clone() {
             let found = match self.missing.get(&object) {
                 None => true,
                 Some(missing) => {
                     !self.sources(ctx, &object, missing.need).is_empty()
+                        || self.has_adopted_copy(self.me, &object)
                         || self.ask_disks_again(ctx, &object, missing)
                 }
             };
@@ -195,6 +200,16 @@ impl Pg {
         let mut reverted = 0;
         for (object, outlook) in looked {
             match outlook {
+                Ok(_) if !object.snap.is_head() && !ctx.map.level().has(Feature::Salvage) => {
+                    let why = "a clone can be reverted only after `nacre upgrade finish`".into();
+                    left.push(NotReverted { object: object.to_string(), why });
+                }
+                Ok(Outlook { to, adopted: Some(_), .. }) if !sure => {
+                    let why = format!(
+                        "its last good copy, {to}, also has writes that were never acknowledged: repeat this with --yes-i-really-mean-it to keep them"
+                    );
+                    left.push(NotReverted { object: object.to_string(), why });
+                }
                 Ok(Outlook { to, harmless: false, .. }) if !sure => {
                     let why = format!(
                         "reverting to {to} loses writes that clients saw acknowledged, or have read"

@@ -2,6 +2,8 @@
 
 use nacre_erasure::messages::Put;
 use nacre_history::{Offer, Report};
+use nacre_wire::ObjectName;
+use nacre_wire::messages::LogEntry;
 use std::collections::BTreeMap;
 
 /// A QoS booking, or the reply to one. All times are nanoseconds.
@@ -82,6 +84,27 @@ pub struct BoundedPut {
     /// It may lie above the full ratio, if the shard replaces more than it takes.
     #[prost(uint32, tag = "3")]
     pub limit_permille: u32,
+}
+
+/// A primary asks whether a copy of an unfound object holds writes that peering has discarded.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct SalvageQuery {
+    #[prost(uint64, tag = "1")]
+    pub interval: u64,
+    #[prost(message, required, tag = "2")]
+    pub object: ObjectName,
+}
+
+/// The reply to a [`SalvageQuery`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct SalvageOffer {
+    #[prost(uint64, tag = "1")]
+    pub interval: u64,
+    #[prost(message, required, tag = "2")]
+    pub object: ObjectName,
+    /// The discarded writes, oldest first. Empty if the copy holds none.
+    #[prost(message, repeated, tag = "3")]
+    pub entries: Vec<LogEntry>,
 }
 
 /// What the coded PGs that an OSD leads have yet to free and to code, by PG.

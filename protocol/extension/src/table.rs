@@ -139,6 +139,8 @@ extensions! {
     1001 RelayedReport RestoredStores    Message  []             mon [Mon] osd []       mds []    client []
     3000 ShardMessage  ErasureCoding     Message  []             mon []    osd [Osd]    mds []    client []
     3001 BoundedPut    CodedUpkeep       Message  []             mon []    osd [Osd]    mds []    client []
+    4000 SalvageQuery  Salvage           Message  []             mon []    osd [Osd]    mds []    client []
+    4001 SalvageOffer  Salvage           Message  []             mon []    osd [Osd]    mds []    client []
 
     5000 Report        RestoredStores    Field
         [Subscribe MapRequest Command OsdBoot OsdAlive OsdFailure OsdStopping OsdPgTemp OsdStats ClusterLog Ping Maps]

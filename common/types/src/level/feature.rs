@@ -107,6 +107,8 @@ features! {
     4 Compression "Compression, and reports of fragmentation"
     #[doc(hidden)]
     4 CodedUpkeep "Coded pools that free space when they are full, and keep snapshots shared when they return to replicas"
+    #[doc(hidden)]
+    4 Salvage "Recovering an unfound object from a copy with unacknowledged writes, and reverting a snapshot whose trim was lost"
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 //! | `sc` | heads and clones that follow a clone | [`Common`](crate::objects::snaps::Common) |
 //! | `w` | heads that are watched, from level 2 | their watchers; ignored on a clone |
 //! | `x` | heads and clones with coded blocks, from level 3 | their stripe map |
+//! | `d` | missing heads, from level 4 | the discarded writes that this copy holds |
 //! | `lock.NAME` | heads | one advisory lock's holders |
 //! | `u.NAME` | heads, clones | a user's xattr NAME |
 

@@ -2,6 +2,7 @@
 //! nobody has.
 
 use super::gate::Gate;
+use crate::log::Entry;
 use crate::pg::fetching::Fetching;
 use nacre_types::{EVersion, Instant, ObjectId, OsdId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +10,7 @@ use std::time::Duration;
 
 /// For so long reads of an object may fail everywhere before its clients are told so; until then
 /// they wait.
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// Between tries: at first, and at most.
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -96,6 +97,24 @@ pub struct Tried {
     /// The cluster's log says that it is unfound.
     pub told: bool,
     unread: Option<Unread>,
+    pub(crate) salvage: Salvage,
+}
+
+/// The search for a copy of an unfound object that holds discarded writes.
+#[derive(Debug, Default)]
+pub(crate) struct Salvage {
+    pub first_asked: Option<Instant>,
+    pub replied: BTreeSet<OsdId>,
+    pub offer: Option<Offer>,
+}
+
+/// A copy that holds discarded writes.
+#[derive(Debug)]
+pub(crate) struct Offer {
+    pub holder: OsdId,
+    pub version: EVersion,
+    /// The oldest comes first, and there is at least one.
+    pub writes: Vec<Entry>,
 }
 
 /// Disks gave no answer.

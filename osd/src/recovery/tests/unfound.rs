@@ -14,18 +14,18 @@ pub(super) fn order(c: &mut Cluster, command: &str, args: Value) -> Result<Value
     serde_json::from_str(answer).map_err(|_| answer.to_string())
 }
 
-fn unfound(c: &Cluster) -> u64 {
+pub(super) fn unfound(c: &Cluster) -> u64 {
     c.osds[&c.primary(PG)].pg(PG).unwrap().recovery_summary().unfound
 }
 
-fn append(c: &mut Cluster, object: &nacre_types::ObjectId, bytes: Vec<u8>) -> u64 {
+pub(super) fn append(c: &mut Cluster, object: &nacre_types::ObjectId, bytes: Vec<u8>) -> u64 {
     let op = ObjectOpKind::Append(Extent { offset: 0, length: bytes.len() as u64 });
     c.request(object, vec![op], Data::checksummed(0, bytes.into()))
 }
 
 /// `x`, of whose last write only the primary's disk has the data: who that is, and the write's
 /// request. What is sent to replicas is still lost.
-fn on_the_primary_alone(c: &mut Cluster) -> (OsdId, u64) {
+pub(super) fn on_the_primary_alone(c: &mut Cluster) -> (OsdId, u64) {
     let x = object("x");
     let primary = c.primary(PG);
     if !c.osds[&primary].store().objects.contains_key(&x) {
@@ -36,6 +36,11 @@ fn on_the_primary_alone(c: &mut Cluster) -> (OsdId, u64) {
     let request = append(c, &x, bytes(2, 700));
     c.run_until("the primary has it", |c| c.osds[&primary].store().objects[&x].data.len() == 5700);
     (primary, request)
+}
+
+pub(super) fn at_level_4(c: &mut Cluster) {
+    c.change(|map, step| step.flags = Some(map.flags().with_level(nacre_types::Level::new(4))));
+    c.wait(1);
 }
 
 fn write_others(c: &mut Cluster, times: u64) {
@@ -113,8 +118,11 @@ fn a_clone_whose_trim_nobody_has_seen_is_reverted_with_its_content() {
     let until = c.now + std::time::Duration::from_secs(10);
     c.run_until("the old primary's lease has ended", |c| c.now >= until);
 
+    let partly = order(&mut c, "mark_unfound_lost", json!({"mode": "revert"})).unwrap();
+    assert!(partly["left"].to_string().contains("upgrade finish"), "{partly}");
+    at_level_4(&mut c);
     let done = order(&mut c, "mark_unfound_lost", json!({"mode": "revert"})).unwrap();
-    assert_eq!(done["reverted"], 2, "{done}");
+    assert_eq!(done["reverted"], 1, "{done}");
     assert_eq!(c.read(&clone), bytes(1, 5000));
     c.start(primary);
     c.settle();

@@ -129,6 +129,11 @@ pub fn samples() -> Vec<Sample> {
     let with_pass = carrier::attach(plain(ScrubRequest::default()), pass, Level::new(4));
     let bounded = BoundedPut { call: 1, put: Default::default(), limit_permille: 2 };
     let of_bounded = carrier::packet(Epoch(1), bounded.clone(), Level::new(4));
+    let query = SalvageQuery { interval: 1, object: Default::default() };
+    let of_query = carrier::packet(Epoch(1), query.clone(), Level::new(4));
+    let copy =
+        SalvageOffer { interval: 1, entries: vec![Default::default()], ..Default::default() };
+    let of_copy = carrier::packet(Epoch(1), copy.clone(), Level::new(4));
     let coding =
         CodingReport { pgs: [(1, CodingState { dead_bytes: 2, backlog_bytes: 3 })].into() };
     let with_coding = carrier::attach(plain(OsdStats::default()), coding.clone(), Level::new(4));
@@ -148,6 +153,8 @@ pub fn samples() -> Vec<Sample> {
         message(relayed, &[(Mon, Mon)]),
         message(ShardMessage { call: 4, body: Some(read) }, &[(Osd, Osd)]),
         Sample { value: bounded.into(), packet: of_bounded.unwrap(), permitted: &[(Osd, Osd)] },
+        Sample { value: query.into(), packet: of_query.unwrap(), permitted: &[(Osd, Osd)] },
+        Sample { value: copy.into(), packet: of_copy.unwrap(), permitted: &[(Osd, Osd)] },
         field(Subscribe::default(), report, reporters),
         field(Maps::default(), notice, &[(Mon, Osd), (Mon, Mds), (Mon, Client)]),
         field(MonRaft::default(), standing, &[(Mon, Mon)]),
