@@ -197,7 +197,15 @@ fn any_monitor_that_lives_will_do() {
         assert_eq!(received(&client).await.0.entity, EntityName::Mon("b".into()));
         alive.shutdown().await;
         closed(&client).await;
+        let address = mon("b", &alive).address;
         drop(alive);
+        // Until quinn's task has closed the socket, it refuses connections as a living peer can.
+        for _ in 0..500 {
+            if std::net::UdpSocket::bind(&address).is_ok() {
+                break;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
         client.send(Address::AnyMon, ping(4));
         let (address, refused, reason) = failure(&client).await;
         assert_eq!((address, refused), (Address::AnyMon, true), "{reason}");
