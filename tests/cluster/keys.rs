@@ -91,7 +91,13 @@ fn the_ca_is_replaced_under_load_while_a_host_is_down() -> Result<()> {
         &["replaced"],
     )?;
 
-    machines.types("3", "nacre ca renew --dir h3; nacre host start --dir h3")?;
+    // The machines share this /etc, so the command gets one of its own.
+    machines.types("3", "mkdir -p etc/nacre; install -m 640 old.nacre etc/nacre/node.nacre")?;
+    let renew = "mount -t overlay -o lowerdir=/etc:etc none /etc; mount --bind etc/nacre /etc/nacre; \
+                 nacre ca renew --dir h3";
+    machines.types("3", &format!("unshare -m sh -ec '{renew}'; nacre host start --dir h3"))?;
+    machines.types("3", "nacre --cluster etc/nacre/node.nacre pool ls")?;
+    says(&machines.types("3", "stat -c %a etc/nacre/node.nacre")?, &["640"])?;
     machines.wait_healthy()?;
     let listed = machines
         .types("1", "cp block.nacre old.nacre; nacre auth rotate client.block -o next.nacre")?;

@@ -11,7 +11,7 @@ pub enum CaCommand {
     ///
     /// The first call adds a new CA. Later ones show who still uses the old one, until --finish.
     Rotate(rotation::Finish),
-    /// Give new credentials to the daemons of this host, which was down while the CA was replaced.
+    /// Renew the daemons and /etc/nacre of this host, which was down while the CA was replaced.
     ///
     /// Needs an administrator's credential of the new CA.
     Renew(FolderArgs),

@@ -130,7 +130,7 @@ pub fn run(context: &Context, args: &RenumberArgs) -> anyhow::Result<()> {
 
 /// This cluster's files beside the administrator's, and the one that was named. On a machine without
 /// daemons, those of any cluster.
-fn credential_files(context: &Context, fsid: Option<&str>) -> Vec<PathBuf> {
+pub(crate) fn credential_files(context: &Context, fsid: Option<&str>) -> Vec<PathBuf> {
     let entries = Path::new(ADMIN).parent().and_then(|dir| std::fs::read_dir(dir).ok());
     let files = entries.into_iter().flatten().flatten().map(|entry| entry.path());
     let files = files.chain(context.cluster.clone()).filter_map(|file| file.canonicalize().ok());

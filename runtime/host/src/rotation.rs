@@ -4,6 +4,7 @@
 //! key only with `--finish`.
 
 use crate::machine::{lock_folder, members};
+use crate::renumber::credential_files;
 use crate::{FolderArgs, services};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
@@ -15,6 +16,7 @@ use nacre_admin::mon::Dump;
 use nacre_console::{Context, auth, output};
 use nacre_mon::RecoveryKey;
 use nacre_net::direct::ask_monitor;
+use nacre_os::file::{Access, replace};
 use nacre_process::background::DaemonName;
 use nacre_runtime::driver::block_on;
 use nacre_runtime::tls::{ClusterCa, Credentials, Identity, MonAddress};
@@ -204,7 +206,7 @@ fn begin_ca(context: &Context, present: &str) -> Result<()> {
     Ok(())
 }
 
-/// Gives new credentials to the daemons of a host that has missed a rotation.
+/// Gives new credentials to the daemons and clients of a host that has missed a rotation.
 pub fn renew_host(context: &Context, args: &FolderArgs) -> Result<()> {
     let ((folder, _lock), mut own) = (lock_folder(&args.dir)?, context.credentials()?);
     let keys = status(context)?;
@@ -223,7 +225,10 @@ pub fn renew_host(context: &Context, args: &FolderArgs) -> Result<()> {
             .get(&old.entity.to_string())
             .is_some_and(|first| old.issue_number() < *first);
         ensure!(!is_revoked, "its credential was revoked: use `nacre join`");
-        anyhow::Ok(auth::issue(context, &first.entity.0, Default::default())?.save(file)?)
+        // A gateway or a user other than root may have to read the file.
+        let (new, like) =
+            (auth::issue(context, &first.entity.0, Default::default())?, file.metadata()?);
+        anyhow::Ok(replace(file, new.to_toml().as_bytes(), Access::Like(&like))?)
     };
     let (mut renewed, mut failures) = (Vec::new(), Vec::new());
     for (daemon, fsid) in members(&folder)? {
@@ -257,9 +262,23 @@ pub fn renew_host(context: &Context, args: &FolderArgs) -> Result<()> {
             renew_daemon().err().map(|error| format!("{daemon} is not renewed: {error:#}")),
         );
     }
-    output::print(context.format, &json!({"renewed": renewed}), |_| match renewed.is_empty() {
-        true => "No daemon was renewed.".into(),
-        false => format!("Renewed {}. Start them with `nacre host start`.", renewed.join(", ")),
+
+    // The host's mounts, mappings and gateways, and its own command line, use these.
+    let mut files: Vec<String> = Vec::new();
+    for file in credential_files(context, Some(&own.fsid)) {
+        match is_old(&file).then(|| renew(&file)) {
+            Some(Ok(())) => files.push(file.display().to_string()),
+            Some(Err(error)) => eprintln!("warning: {} is not renewed: {error:#}", file.display()),
+            None => {}
+        }
+    }
+
+    output::print(context.format, &json!({"renewed": renewed, "renewed_files": files}), |_| {
+        let daemons: String = match renewed.is_empty() {
+            true => "No daemon was renewed.".into(),
+            false => format!("Renewed {}. Start them with `nacre host start`.", renewed.join(", ")),
+        };
+        files.iter().fold(daemons, |text, file| format!("{text}\nRenewed {file}."))
     });
     ensure!(failures.is_empty(), failures.join("\n"));
     Ok(())
