@@ -33,9 +33,10 @@ mod origin;
 mod parents;
 mod revert;
 mod rows;
-pub(crate) mod salvage;
+mod salvage;
 pub(crate) mod siblings;
 mod sink;
+mod sources;
 mod unfound;
 
 pub use sink::leftovers;

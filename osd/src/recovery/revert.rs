@@ -16,10 +16,10 @@
 //! `Best::seen_to`. Until a version that was not acknowledged before an interval began is on all
 //! members, nobody reads it either ([`Pg::unseen_lacking`]).
 
-use super::salvage::NOTE_ATTR;
 use crate::log::{Entry, Missing, MissingSet, encode_missing, persist};
 use crate::objects::ops::{INFO_ATTR, ObjectInfo, wire_version};
 use crate::objects::stored::{family, remove_object};
+use crate::pg::state::recovery::NOTE_ATTR;
 use crate::pg::{Pg, PgContext};
 use nacre_store::StoreError;
 use nacre_types::{EVersion, ObjectId};
@@ -103,10 +103,14 @@ impl Pg {
 
     /// What a missing object could be reverted to, or why it could not.
     pub(super) fn revert_outlook(&self, object: &ObjectId) -> Result<Outlook, &'static str> {
-        let missing = self.missing.get(object).ok_or("it is not missing")?;
-        if let Some(outlook) = self.salvage_outlook(object) {
-            return Ok(outlook);
+        match self.earlier_version(object) {
+            Ok(outlook) if outlook.harmless => Ok(outlook),
+            lossy => self.salvage_outlook(object).map_or(lossy, Ok),
         }
+    }
+
+    fn earlier_version(&self, object: &ObjectId) -> Result<Outlook, &'static str> {
+        let missing = self.missing.get(object).ok_or("it is not missing")?;
         let theirs = self.peers.values().filter(|peer| peer.info.last_backfill.covers(object));
         let theirs = theirs.filter_map(|peer| peer.missing.get(object));
         let to = theirs.chain([missing]).map(|copy| copy.have).max().unwrap_or_default();
@@ -182,7 +186,9 @@ impl Pg {
         let reverted = entries.last().map(|entry| entry.version).unwrap_or_default();
         for write in outlook.adopted.iter().flatten() {
             let mut reply = OsdOpReply::decode(&write.answer[..]).unwrap_or_default();
-            reply.version = Some(wire_version(reverted));
+            // Only the last write has made the object what it is.
+            let made = if write.version == outlook.to { reverted } else { write.version };
+            reply.version = Some(wire_version(made));
             let answer = reply.encode_to_vec().into();
             encoded
                 .push(Entry { answer, ..Entry::answer(object, version, write.request) }.encode());

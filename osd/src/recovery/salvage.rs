@@ -17,30 +17,38 @@
 //! administrator's command.
 
 use super::revert::Outlook;
-use crate::log::{Entry, Missing};
+use crate::log::{Entry, Missing, decode_version};
 use crate::objects::stored::usable_version;
-use crate::pg::state::recovery::{Offer, PATIENCE};
+use crate::objects::stripes;
+use crate::pg::state::recovery::{NOTE_ATTR, Offer, PATIENCE};
 use crate::pg::{Pg, PgContext};
 use bytes::Bytes;
 use nacre_extension::{Extension, SalvageOffer, SalvageQuery, carrier};
 use nacre_store::{ObjectStore, StoreError};
 use nacre_types::{ClientId, EVersion, Feature, ObjectId, OsdId, reached};
 use nacre_wire::messages::{LogKind, LogLevel};
-use nacre_wire::op::XATTR_BYTES_MAX;
+use nacre_wire::op::{Extent, XATTR_BYTES_MAX};
 use nacre_wire::transaction::Pair;
 use nacre_wire::{ObjectName, Transaction};
 use prost::Message as _;
 use std::collections::BTreeMap;
 
-/// The xattr of the note, which is a [`SalvageOffer`] with only its entries. It goes when recovery
-/// replaces the copy.
-pub(crate) const NOTE_ATTR: &[u8] = b"d";
 /// The objects that are asked for again in one tick.
 const QUERIES_MAX: usize = 64;
 
 fn stored_note(store: &dyn ObjectStore, object: &ObjectId) -> SalvageOffer {
     let raw: Option<Bytes> = store.attr(object, NOTE_ATTR).ok().flatten();
     raw.and_then(|raw| SalvageOffer::decode(raw).ok()).unwrap_or_default()
+}
+
+/// The shards that a discarded write has uploaded are garbage, and may be deleted already. Any other
+/// write takes the blocks that it touches out of their stripes, unless it covers them only in part.
+fn may_have_added_stripes(store: &dyn ObjectStore, head: &ObjectId, writes: &[&Entry]) -> bool {
+    let Ok(map) = stripes::load(store, head) else { return true };
+    let is_coded = |extent: &Extent| {
+        map.touching(extent.offset, extent.offset.saturating_add(extent.length)).next().is_some()
+    };
+    !map.stripes.is_empty() && writes.iter().any(|it| it.whole || it.extents.iter().any(is_coded))
 }
 
 impl Pg {
@@ -70,6 +78,7 @@ impl Pg {
             if !entries.iter().all(is_client_write)
                 || !self.missing.contains(&head)
                 || usable_version(ctx.store, &head).ok() != newest
+                || may_have_added_stripes(ctx.store, &head, &entries)
             {
                 continue;
             }
@@ -81,6 +90,12 @@ impl Pg {
                 t.set_attrs(&head, vec![Pair { key: NOTE_ATTR.into(), value }]);
             }
         }
+    }
+
+    /// Whether this copy holds discarded writes up to that version.
+    pub(super) fn has_discarded(ctx: &PgContext<'_>, object: &ObjectId, version: EVersion) -> bool {
+        let note: SalvageOffer = stored_note(ctx.store, object);
+        note.entries.last().is_some_and(|entry| decode_version(entry.version) == version)
     }
 
     /// The peers that may have a note on the object, and have not replied.
@@ -205,22 +220,25 @@ impl Pg {
     /// What an administrator's revert would adopt.
     pub(super) fn salvage_outlook(&self, object: &ObjectId) -> Option<Outlook> {
         let offer: &Offer = self.open_offer(object)?;
-        let is_new = |write: &&Entry| self.log.find_request(write.request).is_none();
-        let adopted: Vec<Entry> = offer.writes.iter().filter(is_new).cloned().collect();
+        let adopted: Vec<Entry> = offer.writes.clone();
         Some(Outlook { to: offer.version, harmless: false, clones: vec![], adopted: Some(adopted) })
     }
 
     fn adopt_if_awaited(&mut self, ctx: &mut PgContext<'_>, object: &ObjectId) {
-        let is_waiting = |write: &Entry| {
-            self.pipeline.id_of(write.request).is_some()
-                && self.log.find_request(write.request).is_none()
-        };
-        if !self.open_offer(object).is_some_and(|offer| offer.writes.iter().all(is_waiting))
-            || !self.absent(ctx).is_empty()
-        {
+        let Some(outlook) = self.salvage_outlook(object) else { return };
+
+        // The lost version is better if it can still be had, because nobody has read this copy yet.
+        let copies = self.peers.values().map(|peer| &peer.missing).chain([&self.missing]);
+        let is_unread: bool = copies.filter_map(|set| set.get(object)).any(|it| it.unread);
+        if is_unread || !self.absent(ctx).is_empty() || self.gate(ctx, true).is_err() {
             return;
         }
-        let Some(outlook) = self.salvage_outlook(object) else { return };
+        for write in outlook.adopted.iter().flatten() {
+            let Some(id) = self.pipeline.id_of(write.request) else { return };
+            if self.may_run(ctx, id).is_err() || self.log.find_request(write.request).is_some() {
+                return;
+            }
+        }
 
         reached("recovery: a copy with discarded writes is adopted");
         let text: String = format!(

@@ -25,8 +25,9 @@ impl Blocks {
             64.. => u64::MAX,
             bits => (1 << bits) - 1,
         };
-        for word in range.start / 64..range.end.div_ceil(64).min(WORDS) {
-            self.0[word] |= below(range.end, word) & !below(range.start, word);
+        let words = self.0.iter_mut().enumerate().take(range.end.div_ceil(64));
+        for (word, bits) in words.skip(range.start / 64) {
+            *bits |= below(range.end, word) & !below(range.start, word);
         }
     }
 

@@ -100,6 +100,10 @@ pub struct Tried {
     pub(crate) salvage: Salvage,
 }
 
+/// The xattr in which a copy notes its discarded writes, as a `SalvageOffer` with only its entries.
+/// It goes when recovery replaces the copy.
+pub(crate) const NOTE_ATTR: &[u8] = b"d";
+
 /// The search for a copy of an unfound object that holds discarded writes.
 #[derive(Debug, Default)]
 pub(crate) struct Salvage {

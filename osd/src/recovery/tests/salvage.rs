@@ -2,6 +2,7 @@
 
 use super::unfound::{append, at_level_4, on_the_primary_alone, order, unfound};
 use super::*;
+use crate::pg::state::recovery::NOTE_ATTR;
 use nacre_wire::ErrorCode;
 use serde_json::json;
 
@@ -42,7 +43,7 @@ fn assert_each_append_ran_once(c: &mut Cluster, requests: [u64; 2]) {
     c.assert_copies_agree();
     for osd in c.osds.values() {
         let attrs = &osd.store().objects[&object("x")].attrs;
-        assert!(!attrs.contains_key(crate::recovery::salvage::NOTE_ATTR));
+        assert!(!attrs.contains_key(NOTE_ATTR));
     }
 }
 
@@ -91,5 +92,5 @@ fn below_level_4_no_note_is_stored() {
     let mut c = Cluster::new(3, 3, 1);
     let (holder, _) = diverged_beside_damage(&mut c, true);
     let attrs = &c.osds[&holder].store().objects[&object("x")].attrs;
-    assert!(!attrs.contains_key(crate::recovery::salvage::NOTE_ATTR));
+    assert!(!attrs.contains_key(NOTE_ATTR));
 }

@@ -195,7 +195,7 @@ impl Transfer {
         let attr = self.attrs.iter_mut().find(|pair| pair.key == INFO_ATTR.as_bytes())?;
         let info = ObjectInfo::from_attr(&attr.value).filter(|_| self.version == from)?;
         attr.value = info.numbered(to).to_attr();
-        self.attrs.retain(|pair| pair.key != crate::recovery::salvage::NOTE_ATTR);
+        self.attrs.retain(|pair| pair.key != crate::pg::state::recovery::NOTE_ATTR);
         self.version = to;
         Some(self)
     }
