@@ -48,6 +48,11 @@ pub fn lock(osd_uuid: &str) -> Result<()> {
     mappings(&disk_id(osd_uuid)).try_for_each(|mapping| close(&mapping))
 }
 
+/// Removes the mappings whose disk has been unplugged. They hold its key, and its former name.
+pub(crate) fn close_detached(osd_uuid: &str) -> Result<()> {
+    mappings(&disk_id(osd_uuid)).filter(|it| !it.is_attached()).try_for_each(|it| close(&it))
+}
+
 /// The device with the plaintext of `device`, which is that itself unless it is unlocked.
 pub fn plaintext_of(device: &Path) -> PathBuf {
     Encrypted::at(device).and_then(|disk| disk.plaintext()).unwrap_or_else(|| device.into())

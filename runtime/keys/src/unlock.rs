@@ -65,7 +65,11 @@ pub fn unlock(dir: &Path) -> Result<()> {
         return Ok(());
     }
     unmount_if_failed(dir)?;
-    let Some(disk) = Encrypted::find(&osd_identity(dir)?.uuid)? else { return Ok(()) };
+    let uuid: String = osd_identity(dir)?.uuid;
+    if let Err(error) = crate::disk::close_detached(&uuid) {
+        tracing::warn!("cannot remove the mapping of its unplugged disk: {error:#}");
+    }
+    let Some(disk) = Encrypted::find(&uuid)? else { return Ok(()) };
     if disk.plaintext().is_some() {
         return Ok(());
     }

@@ -133,6 +133,17 @@ impl BlockDevice {
         below.map(BlockDevice::named).collect()
     }
 
+    /// Whether its storage is still there. A mapped device outlives the disks below it.
+    #[doc(hidden)]
+    pub fn is_attached(&self) -> bool {
+        let Some(uuid) = self.attribute("dm/uuid") else { return self.folder().exists() };
+        let below: Vec<BlockDevice> = self.below();
+        match uuid.starts_with("mpath-") {
+            true => below.iter().any(BlockDevice::is_attached),
+            false => !below.is_empty() && below.iter().all(BlockDevice::is_attached),
+        }
+    }
+
     /// Devices made of this one: volumes, arrays, encrypted disks.
     pub fn holders(&self) -> Vec<String> {
         let named = |name: String| match (BlockDevice { name: name.clone() }).attribute("dm/name") {

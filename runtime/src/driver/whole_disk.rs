@@ -206,7 +206,9 @@ fn works(dir: &Path, region: &Region) -> bool {
     let is_writable =
         rustix::fs::statvfs(dir).is_ok_and(|stat| !stat.f_flag.contains(StatVfsMountFlags::RDONLY));
     is_writable
-        && region.disk().is_some_and(|disk| Label::of_ready(&disk.path()).is_some())
+        && region
+            .disk()
+            .is_some_and(|disk| disk.is_attached() && Label::of_ready(&disk.path()).is_some())
         && directory::sync_dir(dir).is_ok()
 }
 
