@@ -523,6 +523,7 @@ impl Cluster {
             call: None,
             interrupted: false,
             route: None,
+            stamping: None,
         };
         self.shared.objecter.borrow_mut().add_linger(id, linger);
         LingerHandle { cluster: self.clone(), id, shared }
@@ -634,6 +635,11 @@ pub(crate) struct LingerHandle {
 }
 
 impl LingerHandle {
+    /// Makes a lease confirm the barriers of its pool. Returns the lock's first description.
+    pub(crate) fn stamp(&self, stamping: crate::objecter::barrier::Stamping) -> Option<String> {
+        self.cluster.shared.objecter.borrow_mut().stamp_linger(self.id, stamping)
+    }
+
     /// It has been said for the first time. It is renewed at once: the PG may have moved since.
     pub(crate) fn begin(&self, valid_until: Instant) {
         self.shared.valid_until.set(valid_until);

@@ -17,6 +17,7 @@
 mod address;
 mod announce;
 mod backoff;
+mod barrier;
 mod blocks;
 mod changes;
 mod clones;

@@ -1,6 +1,7 @@
 //! Advisory locks on objects, once or as a lease that is kept renewed.
 
 use crate::cluster::LingerHandle;
+use crate::objecter::barrier::Stamping;
 use crate::{Object, ObjectRequest, Result};
 use nacre_wire::op::{BreakLock, Key, Lock, LockHolder, LockInfo, ObjectOpKind};
 use nacre_wire::{ErrorCode, OpError};
@@ -74,6 +75,11 @@ impl Lease {
         self.handle.shared.lost.borrow().clone()
     }
 
+    /// From now on a write fails if it lacks a snapshot that was taken while its owner was silent.
+    pub(crate) fn check_snapshots(&self) {
+        self.handle.shared.checks_snapshots.set(true);
+    }
+
     /// Stops renewing it. The lock stays until it expires, also when this is dropped.
     pub(crate) fn abandon(&self) {
         let over = OpError::new(ErrorCode::Fenced, "the lease was abandoned");
@@ -99,32 +105,32 @@ impl Object {
 
     /// Takes a lock and keeps it: the duration must be set.
     pub async fn lease(&self, request: LockRequest) -> Result<Lease> {
-        self.lease_replacing(request, None).await
+        self.lease_after(ObjectRequest::new(), request, None).await
     }
 
-    /// Breaks `former`'s lock and takes the lease in one step. `NotFound` if `former` has lost it.
-    pub(crate) async fn lease_replacing(
+    /// Runs `first` and takes the lease in one step.
+    pub(crate) async fn lease_after(
         &self,
-        request: LockRequest,
-        former: Option<&LockHolder>,
+        first: ObjectRequest,
+        mut request: LockRequest,
+        stamping: Option<Stamping>,
     ) -> Result<Lease> {
         let Some(holds) = request.duration.filter(|duration| !duration.is_zero()) else {
             return Err(OpError::new(ErrorCode::InvalidArgument, "a lease needs a duration"));
         };
         let cluster = self.pool().cluster();
-        let renewal = ObjectOpKind::Lock(request.op(true));
         // Made before the lock is asked for: a future that is dropped half-way gives back what it
         // may have got.
         let id = cluster.new_linger_id();
-        let handle = cluster.linger(id, self.id()?, renewal.clone().into(), false, holds);
+        let renewal = ObjectOpKind::Lock(request.op(true));
+        let handle = cluster.linger(id, self.id()?, renewal.into(), false, holds);
+        if let Some(description) = stamping.and_then(|it| handle.stamp(it)) {
+            request.description = description;
+        }
         // The OSD's clock starts later than this, so the lease is never believed longer than it is.
         let asked = cluster.now();
-        let mut ops: ObjectRequest = ObjectRequest::new();
-        if let Some(former) = former {
-            ops = ops.op(break_op(&request.name, former));
-        }
-        if let Err(error) = self.run(ops.op(renewal)).await {
-            if matches!(error.code, ErrorCode::Busy | ErrorCode::NotFound) {
+        if let Err(error) = self.run(first.op(ObjectOpKind::Lock(request.op(true)))).await {
+            if matches!(error.code, ErrorCode::Busy | ErrorCode::NotFound | ErrorCode::Canceled) {
                 *handle.shared.lost.borrow_mut() = Some(error.clone());
             }
             return Err(error);
@@ -162,7 +168,7 @@ impl Object {
     }
 }
 
-fn break_op(name: &str, holder: &LockHolder) -> ObjectOpKind {
+pub(crate) fn break_op(name: &str, holder: &LockHolder) -> ObjectOpKind {
     let LockHolder { client, cookie, entity, .. } = holder.clone();
     ObjectOpKind::BreakLock(BreakLock { name: name.into(), client, cookie, entity })
 }

@@ -5,6 +5,7 @@
 //! rest waits; and a call that misses its deadline fails with a sentence that says what it was
 //! waiting for.
 
+pub(crate) mod barrier;
 mod call;
 mod history;
 mod limited;
@@ -363,9 +364,12 @@ impl Objecter {
             self.has_blocked = true;
             return;
         }
-        let state = match self.check_lease(now, call.lease) {
+        let state = match self.check_lease(now, call) {
             Err(Err(error)) => return self.finish(now, seq, Err(error), out),
-            Err(Ok(waits)) => State::Unroutable(waits),
+            Err(Ok(waits)) => {
+                self.hurry_renewal(now, seq);
+                State::Unroutable(waits)
+            }
             Ok(()) => match self.following.osdmap.clone() {
                 None => State::Unroutable(Needs::Map(Epoch::ZERO)),
                 Some(map) if let Some(text) = self.fence(&map) => {
@@ -433,7 +437,7 @@ impl Objecter {
         }
         match &call.owner {
             Owner::Future(slot) => self.to_wake.extend(slot.fill(result)),
-            Owner::Linger(id) => self.renewed(now, *id, &call, result.map(drop), out),
+            Owner::Linger(id) => self.renewed(now, *id, &call, result, out),
             Owner::Nobody => {}
         }
         self.unblock(now, &call.ask, out);
@@ -460,6 +464,9 @@ impl Objecter {
         pgs.for_each(|(pg, seq)| by_pg.insert(pg, seq));
         self.by_pg = by_pg;
         self.measure.retain(|osd| map.osd(osd).is_some());
+        for linger in self.lingers.values_mut() {
+            linger.stamping.iter_mut().for_each(|it| it.follow(&map, linger.object.pool));
+        }
         let seqs: Vec<u64> = self.calls.keys().copied().collect();
         for seq in seqs {
             let Some(call) = self.calls.get(&seq) else { continue };

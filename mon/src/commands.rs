@@ -316,6 +316,7 @@ fn dispatch_later(
         }
         LaterChange::BindDisk(order) => did(order, disk_keys::bind(draft, context)),
         LaterChange::RotateDiskKeys(order) => did(order, disk_keys::rotate(draft, order)),
+        LaterChange::RaiseBarrier(order) => did(order, fence::raise_barrier(draft, context, order)),
         _ => Err(Failure::invalid(format!("'{}' {}", order.rules().words, Phrase::UnknownCommand))),
     }
 }
@@ -470,6 +471,7 @@ pub(crate) fn permit_change(
             let allowed = allowed
                 || match order {
                     LaterChange::QosSet(order) => qos::permits(service, entity, order),
+                    LaterChange::RaiseBarrier(order) => fence::may_raise(service, entity, order),
                     LaterChange::CreateDiskKey(_)
                     | LaterChange::ConfirmDiskKeys(_)
                     | LaterChange::BindDisk(_) => matches!(entity, EntityName::Osd(_)),

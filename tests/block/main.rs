@@ -1,6 +1,7 @@
 //! Block images, through the command line, NBD and the kernel.
 
 mod clients;
+mod dead_owners;
 mod devices;
 mod fencing;
 mod local_reads;

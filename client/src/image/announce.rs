@@ -5,12 +5,12 @@
 //! know, they are counted by their locks.
 
 use super::layout::header_name;
-use super::{Image, owner, printable};
+use super::{Image, ImageOwner, barrier, owner, printable};
 use crate::{ErrorCode, OpError, Result};
 use futures_util::future::{Either, select};
 use nacre_admin::qos;
 use nacre_types::{ClientId, Feature};
-use nacre_wire::op::NotifyReply;
+use nacre_wire::op::{LockHolder, NotifyReply};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -27,6 +27,14 @@ pub(super) const OWNER: &str = "owner";
 pub(super) const TO_READERS: &str = "readers";
 pub(super) const SNAPSHOT: &str = "snapshot";
 
+/// Who has heard of a change of the header.
+pub(super) struct Told {
+    /// Every other opening has replied, also those that are no owners.
+    pub has_all_replies: bool,
+    /// The owners that were stopped instead.
+    pub silent: Vec<LockHolder>,
+}
+
 impl Image {
     /// Tells all who have the image open, and waits a moment for them to follow.
     pub(super) async fn tell_others(&self) -> Result<()> {
@@ -41,41 +49,34 @@ impl Image {
         }
     }
 
-    /// Resolves when no owner writes by an older header than the present one: each has answered, or
-    /// is shut out. Whoever becomes an owner later reads the header after that. Says whether all
-    /// other openings have answered, too.
+    /// Resolves when no owner writes by an older header than the present one: each has answered, is
+    /// shut out, or is held back until it has read the header. Whoever becomes an owner later reads
+    /// the header after that.
     ///
-    /// `TryAgain` names an owner that is silent. Its lease is no proof, as it may renew that.
-    pub(super) async fn tell_owners(&self) -> Result<bool> {
+    /// `TryAgain` names an owner that is silent, and whose lease has not ended.
+    pub(super) async fn tell_owners(&self) -> Result<Told> {
         self.tell_owners_within(LIMITED_TIMEOUT).await
     }
 
     /// The same, with the `longest` wait for an owner that a limit holds back.
-    pub(super) async fn tell_owners_within(&self, longest: Duration) -> Result<bool> {
+    pub(super) async fn tell_owners_within(&self, longest: Duration) -> Result<Told> {
         let (header, cluster) = (self.pool().object(header_name(self.id())), self.pool().cluster());
         // This opening needs no notification.
         self.inner.writes.drain().await;
         let began = cluster.now();
         let (mut until, mut limit) = (began + NOTIFY_TIMEOUT, None);
         loop {
-            let mut silent = owner::owners(&header).await?;
+            let mut silent: Vec<LockHolder> = header.lock_holders(owner::OWNER_LOCK).await?;
             let patience = until.since(cluster.now()).max(NOTIFY_TIMEOUT);
             let told = self.notify(TO_OWNERS, patience).await?;
             let answers = told.acks.iter().filter(|ack| ack.reply == OWNER);
             let mut heard: Vec<_> = answers.map(|ack| Some(ack.client)).collect();
             heard.extend(self.inner.lease.borrow().is_some().then(|| cluster.run_name().run));
-            silent.retain(|owner| !heard.contains(&owner.who.run));
-            let (map, id) = (cluster.osdmap().await?, header.id()?);
-            let living = silent.iter().find(|owner| {
-                let run = ClientId::claimed(owner.who.run.unwrap_or_default());
-                !map.is_fenced(&owner.who.entity, run, &id) && !owner.is_over(self.inner.is_over)
-            });
-            let Some(living) = living else {
-                // Their locks stay: a successor tells by them that nobody else had the image.
-                for dead in &silent {
-                    owner::shut_out(&header, &dead.who).await?;
-                }
-                return Ok(told.missed.is_empty());
+            silent.retain(|holder| !heard.contains(&Some(holder.client)));
+            let map = cluster.osdmap().await?;
+            let Some(living) = Box::pin(self.stop_dead_owners(&silent)).await? else {
+                let is_stopped = |run: &u64| silent.iter().any(|holder| holder.client == *run);
+                return Ok(Told { has_all_replies: told.missed.iter().all(is_stopped), silent });
             };
             if living.lease_left.is_zero() {
                 (until, limit) = (began + NOTIFY_TIMEOUT, None);
@@ -98,6 +99,29 @@ impl Image {
             }
             cluster.sleep(RETRY_PERIOD).await;
         }
+    }
+
+    /// Stops the writes of silent owners that seem dead, and returns one that does not. Their locks
+    /// stay: a successor tells by them that nobody else had the image.
+    async fn stop_dead_owners(&self, silent: &[LockHolder]) -> Result<Option<ImageOwner>> {
+        let header = self.header_object();
+        let (map, id) = (self.pool().cluster().osdmap().await?, header.id()?);
+        for holder in silent {
+            let owner: ImageOwner = ImageOwner::of(holder)?;
+            let is_over: bool = owner.is_over(self.inner.is_over);
+
+            if map.is_fenced(&owner.who.entity, ClientId::claimed(holder.client), &id) {
+                barrier::reach_primaries(self.pool()).await?;
+            } else if (is_over || holder.expired) && barrier::hold_back(self.pool(), &owner).await?
+            {
+                // If it was only cut off, it reads the header before it writes again.
+            } else if is_over {
+                owner::shut_out(&header, &owner.who).await?;
+            } else {
+                return Ok(Some(owner));
+            }
+        }
+        Ok(None)
     }
 
     /// The name of a QoS limit that covers this image, as far as the monitors tell.

@@ -39,6 +39,17 @@ impl Image {
         progress: impl Fn(u64),
         is_canceled: &dyn Fn() -> bool,
     ) -> Result<()> {
+        self.retrying(async || self.clear_pieces(offset, length, &progress, is_canceled).await)
+            .await
+    }
+
+    async fn clear_pieces(
+        &self,
+        offset: u64,
+        length: u64,
+        progress: &dyn Fn(u64),
+        is_canceled: &dyn Fn() -> bool,
+    ) -> Result<()> {
         let data = &self.data();
         let (size, bytes) = (self.size(), self.object_bytes());
         let clear = |piece: Piece| {

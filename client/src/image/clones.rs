@@ -167,7 +167,7 @@ impl Image {
         let settle = |number: u64| async move {
             self.ready().await?;
             let _pass = self.inner.writes.enter().await;
-            self.data().settle_object(number).await?;
+            self.retrying(async || self.data().settle_object(number).await).await?;
             done.set(done.get() + 1);
             progress(done.get() as f64 / count as f64);
             Ok(())

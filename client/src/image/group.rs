@@ -10,10 +10,11 @@
 
 use super::gate::Pass;
 use super::header::Header;
-use super::{Image, Snapshot};
+use super::{Image, Snapshot, barrier};
 use crate::{ErrorCode, OpError, Result};
 use futures_util::future::{join_all, select};
 use nacre_types::mutant;
+use nacre_wire::op::LockHolder;
 use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::pin::pin;
@@ -47,10 +48,15 @@ pub(super) async fn take_together(members: &[(Image, String)]) -> Result<Vec<Sna
     let hold = members[0].0.pool().cluster().random().max(1);
     let held = join_all(members.iter().map(|(image, _)| image.hold(hold))).await;
     let mut taken = Vec::new();
-    let mut error = held.into_iter().find_map(Result::err);
+    let mut error = held.iter().find_map(|one| one.clone().err());
     if error.is_none() {
         taken = join_all(members.iter().map(|(image, name)| image.snapshot_held(name, hold))).await;
         error = taken.iter().find_map(|one| one.clone().err());
+    }
+    for ((image, _), silent) in members.iter().zip(held.iter().flatten()) {
+        if error.is_none() && !silent.is_empty() {
+            error = image.check_still_silent(silent).await.err();
+        }
     }
     let Some(error) = error else { return taken.into_iter().collect() };
     // Where these fail, writers end the hold themselves, and a snapshot stays for people to see.
@@ -63,20 +69,28 @@ pub(super) async fn take_together(members: &[(Image, String)]) -> Result<Vec<Sna
 }
 
 impl Image {
-    /// Resolves when nobody writes to the image, nor will while its header has this hold.
-    async fn hold(&self, hold: u64) -> Result<()> {
+    /// Resolves when nobody writes to the image, nor will while its header has this hold. Only
+    /// the silent owners that it returns could, if they came back.
+    async fn hold(&self, hold: u64) -> Result<Vec<LockHolder>> {
         self.check_writable()?;
         let update = Header::update(self.pool(), self.id(), |header| {
             header.fields.hold = hold;
             header.must_stay()
         });
         self.set_header(update.await?)?;
-        if self.tell_owners_within(HOLD_MAX).await? {
-            return Ok(());
+        let told = self.tell_owners_within(HOLD_MAX).await?;
+        if told.has_all_replies {
+            return Ok(told.silent);
         }
         let text =
             format!("a client has image {} open and does not respond: try again", self.name());
         Err(OpError::new(ErrorCode::TryAgain, text))
+    }
+
+    async fn check_still_silent(&self, silent: &[LockHolder]) -> Result<()> {
+        let text = format!("the owner of image {} has come back meanwhile: try again", self.name());
+        let version = barrier::still_silent(&self.header_object(), silent).await?;
+        version.map(drop).ok_or(OpError::new(ErrorCode::TryAgain, text))
     }
 
     async fn snapshot_held(&self, name: &str, hold: u64) -> Result<Snapshot> {

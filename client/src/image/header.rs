@@ -6,10 +6,10 @@ use super::layout::{Layout, header_name};
 use super::metadata::{self, Metadata};
 use super::mirror::Seal;
 use super::protection::is_hidden;
-use crate::{ErrorCode, Object, ObjectRequest, OpError, Pool, Result, SnapContext};
+use crate::{ErrorCode, Object, ObjectRequest, OpError, Pool, Response, Result, SnapContext};
 use bytes::Bytes;
 use nacre_types::EVersion;
-use nacre_wire::op::{Rollback, Source};
+use nacre_wire::op::{ObjectOpKind, Rollback, Source};
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -169,6 +169,16 @@ impl Header {
     /// Reads it; `NotFound` if there is none.
     pub(super) async fn read(pool: &Pool, id: &str) -> Result<Header> {
         Header::read_from(&pool.object(header_name(id)), id).await
+    }
+
+    /// The read of its fields, and what finds the newest snapshot in the reply.
+    pub(super) fn newest_snapshot_query() -> (ObjectOpKind, fn(&Response) -> Option<u64>) {
+        let read = ObjectRequest::new().omap_get([FIELDS_KEY]).ops.pop().and_then(|op| op.kind);
+        let newest = |response: &Response| {
+            let (_, fields) = response.pairs(0).ok()?.0.pop()?;
+            Some(Fields::decode(fields).ok()?.snap_seq)
+        };
+        (read.expect("the request has one operation"), newest)
     }
 
     pub(super) async fn read_from(object: &Object, id: &str) -> Result<Header> {

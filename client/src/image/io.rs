@@ -80,6 +80,10 @@ impl Image {
         let _pass = self.begin_write().await?;
         self.check_range(offset, bytes.len() as u64)?;
         self.note_write(offset, bytes.len() as u64);
+        self.retrying(async || self.write_pieces(offset, bytes.clone()).await).await
+    }
+
+    async fn write_pieces(&self, offset: u64, bytes: Bytes) -> Result<()> {
         let data = self.data();
         let mut pieces = self.inner.layout.pieces(offset, bytes.len() as u64);
         match (pieces.next(), pieces.next()) {
@@ -123,7 +127,12 @@ impl Image {
         match (pieces.next(), pieces.next()) {
             (Some(only), None) => {
                 let object = self.data().object(only.object);
-                object.compare_and_write(only.offset, expected, new).await
+                let result = object.compare_and_write(only.offset, expected, new).await;
+                // It is not repeated, because the first attempt may have taken effect.
+                if let Err(error) = &result {
+                    self.catches_up(error).await?;
+                }
+                result
             }
             _ => {
                 let text = "comparing and writing must stay inside one object of the image";

@@ -240,11 +240,13 @@ impl Pool {
     ) -> Result<()> {
         let object = self.object(header_name(id));
         let lease = owner::acquire(&object, name, Ownership::Alone, options).await?;
+        // A remover that stalls and loses the image must not condemn it when it wakes.
+        let leased = self.under_lease(&lease);
         let marked = async {
-            Box::pin(super::relocate::before_removal(self, id)).await?;
+            Box::pin(super::relocate::before_removal(&leased, id)).await?;
             // Those who only read are no owners, but would lose what they read.
             nobody_has_it_open(&object, name, options.wait).await?;
-            Header::update(self, id, |header| {
+            Header::update(&leased, id, |header| {
                 may_go(header)?;
                 header.fields.removing = true;
                 for record in header.snaps.values_mut() {
@@ -265,10 +267,10 @@ impl Pool {
         let fields = &header.fields;
         let reach = fields.size.max(fields.cloned_bytes).max(fields.unsettled_bytes);
         let objects = header.layout()?.objects(reach);
-        let data = Data::of(&self.under_lease(&lease), id, &header)?;
+        let data = Data::of(&leased, id, &header)?;
         data.remove_own(0..objects, progress, &|| false).await?;
         clones::forget_rollbacks(self, fields).await?;
-        let kept = Header::update(self, id, |header| {
+        let kept = Header::update(&leased, id, |header| {
             header.fields.rollbacks.clear();
             header.drop_pending(|_, _| true);
             header.fields.removed = true;
@@ -365,8 +367,7 @@ impl Image {
                 // Data first: an image that was cut short only in its header would show old data
                 // when it grows.
                 let layout = self.inner.layout;
-                let (data, cloned) =
-                    (self.data(), self.inner.state.borrow().header.fields.cloned_bytes);
+                let cloned = self.inner.state.borrow().header.fields.cloned_bytes;
                 // What was cloned must be cut object by object, the rest only at the edge.
                 let whole = layout.objects(size.max(cloned)).min(layout.objects(before));
                 let edge = (whole * layout.object_bytes()).min(before);
@@ -375,7 +376,9 @@ impl Image {
                 self.clear_with_progress(size, edge - size, cleared, is_canceled).await?;
                 let removed =
                     |part| progress(fraction(edge - size) + part * fraction(before - edge));
-                data.remove_own(whole..layout.objects(before), &removed, is_canceled).await?;
+                let rest = || whole..layout.objects(before);
+                self.retrying(async || self.data().remove_own(rest(), &removed, is_canceled).await)
+                    .await?;
                 if is_canceled() {
                     return Err(OpError::new(ErrorCode::Canceled, "the shrink was canceled"));
                 }

@@ -143,6 +143,7 @@ impl Image {
     ) -> Result<Image> {
         let layout = header.layout()?;
         let read_only = options.read_only || snapshot.is_some();
+        lease.iter().for_each(Lease::check_snapshots);
         let state = RefCell::new(State::new(&pool, &id, header, snapshot.as_ref())?);
         let inner = Inner {
             pool,
@@ -261,7 +262,13 @@ impl Image {
                 (fields.removing, rollback.map(|rollback| rollback.number))
             };
             let before = upheavals();
-            self.refresh().await?;
+            if let Err(error) = self.refresh().await {
+                // A deposed owner can answer no notification any more, and must delay none.
+                if error.code == ErrorCode::Fenced {
+                    self.inner.watch.take();
+                }
+                return Err(error);
+            }
             if self.inner.read_only && news.contains(&Notice::Reconnected) && upheavals() > before {
                 self.inner.gone.set(true);
             }

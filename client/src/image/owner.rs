@@ -1,22 +1,23 @@
 //! Ownership: a lease on the header that shuts out whoever held it before.
 //!
-//! A lock on the header does not reach the data objects. So an owner whose lease ran out or who is
-//! pushed out is fenced off the image first, with all its objects: from then on no OSD takes
-//! anything of the image that it still has under way; what else that client does goes on. OSDs hear
-//! of that one by one, so each primary of the pool is spoken to before the image counts as taken.
-//! And an owner whose lease has run out by its own clock sends nothing until it has renewed it (see
-//! `Pool::under_lease`).
+//! A lock on the header does not reach the data objects. So the former owner is stopped first: from
+//! then on no OSD takes anything of the image that it still has under way; what else that client
+//! does goes on. A silent owner is stopped by the pool's [lease barrier](super::barrier). One that is
+//! alive, or of an older release, gets an entry in the blocklist. And an owner whose lease has run
+//! out by its own clock sends nothing until it has renewed it (see `Pool::under_lease`).
 //!
-//! The monitors limit the fences of one credential. When they pile up, a silent owner that has lost
+//! The monitors limit the entries of one credential. When they pile up, a silent owner that has lost
 //! several images already is fenced as a whole, which replaces its fences of single images.
 
-use super::{OpenOptions, printable};
-use crate::{ErrorCode, Lease, LockRequest, Object, OpError, Result, concurrent};
+use super::header::Header;
+use super::{OpenOptions, barrier, printable};
+use crate::locks::break_op;
+use crate::objecter::barrier::{STAMP_MARK, Stamping};
+use crate::{ErrorCode, Lease, LockRequest, Object, ObjectRequest, OpError, Result};
 use nacre_maps::{Fence, OsdMap};
-use nacre_types::PgId;
+use nacre_types::Epoch;
 use nacre_types::wording::place_without_pid;
 use nacre_wire::op::LockHolder;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -33,12 +34,10 @@ const RETRY_PERIOD_MAX: Duration = Duration::from_secs(1);
 /// How often somebody else may take the lock between a look and our request before that counts as a
 /// failure.
 const RACES_MAX: usize = 10;
-/// Most bytes of what an opening says of itself: a lock's description holds 256, and time and
-/// process stand before it.
+/// Most bytes of what an opening says of itself: a lock's description holds 256, and time,
+/// process and stamp stand before it.
 const PLACE_BYTES_MAX: usize = 150;
 const PROCESS_BYTES_MAX: usize = 80;
-/// Primaries that are told of a fence at once.
-const PRIMARIES_AT_ONCE: usize = 64;
 /// Image fences of one credential from which on silent instances are fenced as a whole: a quarter
 /// of the monitors' limit.
 const IMAGE_FENCES_MANY: usize = 250;
@@ -61,6 +60,8 @@ pub struct ImageOwner {
     /// What it said of itself, see [`OpenOptions::place`]; may be empty.
     pub place: String,
     process: String,
+    /// The lease barrier that it has confirmed, if it knows of barriers.
+    pub(super) stamp: Option<Epoch>,
     /// Since when, in milliseconds of wall time.
     pub since_ms: u64,
     /// After that time without a word from it, others may have the image; zero if they may now.
@@ -76,7 +77,9 @@ impl ImageOwner {
         let mut description = holder.description.splitn(3, ' ');
         let mut next = || description.next().unwrap_or_default();
         let (since, process, place) = (next(), next(), next());
+        let (process, stamp) = process.rsplit_once(STAMP_MARK).unwrap_or((process, ""));
         Ok(ImageOwner {
+            stamp: stamp.parse().ok().map(Epoch),
             who: Fence::run(entity, holder.client),
             place: printable(place),
             process: process.into(),
@@ -134,11 +137,11 @@ pub(super) async fn acquire(
     let cookie = format!("{:016x}", cluster.random());
     let (mut waited, mut pause, mut races) = (Duration::ZERO, RETRY_PERIOD_MIN, 0);
     let mut succeeds = !options.as_successor;
-    loop {
+    'look: loop {
         let mut in_the_way = None;
         // A successor replaces its predecessor in one step. Otherwise it could die with the image
         // unlocked, or miss another owner in between.
-        let mut former: Option<LockHolder> = None;
+        let mut former: Option<ObjectRequest> = None;
         let holders = object.lock_holders(OWNER_LOCK).await?;
         if !succeeds {
             let owners = holders.iter().map(ImageOwner::of).collect::<Result<Vec<_>>>()?;
@@ -162,17 +165,26 @@ pub(super) async fn acquire(
                 // A former opening here: whoever shuts out itself is of no more use.
                 true if here => take(object, &holder).await?,
                 _ => {
-                    fence(object, &owner.who, is_silent).await.map_err(|error| {
+                    let breaking = depose(object, &holder, is_silent).await.map_err(|error| {
                         let text = format!(
                             "image '{image}' cannot be taken over until {owner} is fenced: {}",
                             error.message
                         );
                         OpError::new(error.code, text)
                     })?;
-                    if options.as_successor && former.is_none() && is_former(&owner, options) {
-                        former = Some(holder);
-                    } else {
-                        take(object, &holder).await?;
+                    let is_predecessor = options.as_successor && is_former(&owner, options);
+                    match breaking {
+                        Some(breaking) if is_predecessor && former.is_none() => {
+                            former = Some(breaking);
+                        }
+                        Some(breaking) if run_break(object, breaking.clone()).await? => {}
+                        // It has renewed its lock, or another owner has.
+                        _ if races < RACES_MAX => {
+                            races += 1;
+                            succeeds = !options.as_successor;
+                            continue 'look;
+                        }
+                        _ => in_the_way = Some(owner),
                     }
                 }
             }
@@ -186,21 +198,22 @@ pub(super) async fn acquire(
             pause = (pause * 2).min(RETRY_PERIOD_MAX);
             continue;
         }
+        let before =
+            format!("{} {}", cluster.wall_ms(), shortened(&options.process, PROCESS_BYTES_MAX));
+        let after = format!(" {}", shortened(&options.place, PLACE_BYTES_MAX));
         let request = LockRequest {
             shared,
             duration: Some(OWNER_LEASE),
-            description: format!(
-                "{} {} {}",
-                cluster.wall_ms(),
-                shortened(&options.process, PROCESS_BYTES_MAX),
-                shortened(&options.place, PLACE_BYTES_MAX)
-            ),
+            description: format!("{before}{after}"),
             ..LockRequest::exclusive(OWNER_LOCK, &cookie)
         };
+        let stamping = Stamping::new((before, after), Header::newest_snapshot_query());
+        let replaces: bool = former.is_some();
         let is_race = |code: ErrorCode| {
-            code == ErrorCode::Busy || code == ErrorCode::NotFound && former.is_some()
+            code == ErrorCode::Busy
+                || matches!(code, ErrorCode::NotFound | ErrorCode::Canceled) && replaces
         };
-        match object.lease_replacing(request, former.as_ref()).await {
+        match object.lease_after(former.unwrap_or_default(), request, Some(stamping)).await {
             // Somebody was faster: the next look says who.
             Err(error) if is_race(error.code) && races < RACES_MAX => {
                 races += 1;
@@ -243,6 +256,31 @@ pub(super) async fn shut_out(header: &Object, who: &Fence) -> Result<()> {
     fence(header, who, false).await
 }
 
+/// Stops an owner's writes, and returns the request that then takes its lock. `None` if a silent
+/// owner has turned out to be alive.
+async fn depose(
+    header: &Object,
+    holder: &LockHolder,
+    is_silent: bool,
+) -> Result<Option<ObjectRequest>> {
+    let (owner, breaking) = (ImageOwner::of(holder)?, break_op(OWNER_LOCK, holder));
+    if !is_silent || !barrier::hold_back(header.pool(), &owner).await? {
+        fence(header, &owner.who, is_silent).await?;
+        return Ok(Some(ObjectRequest::new().op(breaking)));
+    }
+    // A renewal after the barrier would let it write again, so the lock must be as it was seen.
+    let seen = barrier::still_silent(header, std::slice::from_ref(holder)).await?;
+    Ok(seen.map(|version| ObjectRequest::new().assert_version(version).op(breaking)))
+}
+
+/// False if the header has changed since the request was made.
+async fn run_break(header: &Object, breaking: ObjectRequest) -> Result<bool> {
+    match header.run(breaking).await {
+        Err(error) if error.code == ErrorCode::Canceled => Ok(false),
+        result => crate::if_found(result).map(|_| true),
+    }
+}
+
 /// Whether to fence a silent instance as a whole, and not only off one more image.
 fn prefers_whole_fence(map: &OsdMap, who: &Fence) -> bool {
     let all = map.blocklist().keys();
@@ -266,21 +304,7 @@ async fn fence(header: &Object, who: &Fence, is_silent: bool) -> Result<()> {
         }
         added => added?,
     }
-    let map = cluster.osdmap().await?;
-    let pg_num = map.pool(pool.id()).map_or(0, |pool| pool.pg_num);
-    // Of each primary the PG with the most members: one that lacks some may have to wait for them.
-    let mut primaries = BTreeMap::new();
-    for pg in (0..pg_num).map(|seed| PgId::new(pool.id(), seed)) {
-        let Some(place) = map.pg(pg) else { continue };
-        let Some(primary) = place.primary() else { continue };
-        let members = place.acting.len();
-        let best = primaries.entry(primary).or_insert((members, pg));
-        if members > best.0 {
-            *best = (members, pg);
-        }
-    }
-    let told = primaries.into_values().map(|(_, pg)| pg);
-    concurrent::all(told, PRIMARIES_AT_ONCE, |pg| pool.reach(pg)).await.map(drop)
+    barrier::reach_primaries(pool).await
 }
 
 async fn take(object: &Object, holder: &LockHolder) -> Result<()> {
@@ -310,6 +334,8 @@ mod tests {
             sentence("1000 a/1 nacre nbd on n\u{1b}7", 3 * 3_600_000 + 1000),
             "client.k8s:1f2e (nacre nbd on n7), for 3 h"
         );
+        let stamped = ImageOwner::of(&holder("1000 a/1/\u{1f}17 nbd")).unwrap();
+        assert_eq!((&*stamped.process, stamped.stamp), ("a/1", Some(Epoch(17))));
         assert_eq!(sentence("5000  ", 1000), "client.k8s:1f2e, for 0 s");
         assert_eq!(sentence("", 1000), "client.k8s:1f2e");
         assert_eq!(shortened(&"ü".repeat(150), 151).len(), 150);
@@ -326,6 +352,12 @@ impl super::Image {
         }
         for holder in header.lock_holders(OWNER_LOCK).await? {
             if ImageOwner::of(&holder)?.who == *who {
+                if (holder.expired || ImageOwner::of(&holder)?.is_over(self.inner.is_over))
+                    && let Some(breaking) = depose(&header, &holder, true).await?
+                    && run_break(&header, breaking).await?
+                {
+                    return Ok(());
+                }
                 shut_out(&header, who).await?;
                 return take(&header, &holder).await;
             }

@@ -49,7 +49,10 @@ impl Image {
             };
             self.ready().await?;
             let _pass = self.begin_write().await?;
-            match self.data().object(number).run(request).await {
+            match self
+                .retrying(async || self.data().object(number).run(request.clone()).await)
+                .await
+            {
                 Err(error) if error.code == ErrorCode::Canceled => {}
                 result => drop(result?),
             }

@@ -123,8 +123,9 @@ impl Pool {
         header.check_removable(self, &id).await?;
         let object = self.object(header_name(&id));
         let lease = owner::acquire(&object, name, Ownership::Alone, options).await?;
+        let leased = self.under_lease(&lease);
         let moved = async {
-            Box::pin(super::relocate::before_removal(self, &id)).await?;
+            Box::pin(super::relocate::before_removal(&leased, &id)).await?;
             check_closed(&object, name, options.wait, except).await?;
             let since_ms = self.cluster().wall_ms();
             let image = TrashedImage {
@@ -136,7 +137,7 @@ impl Pool {
                 removing: false,
             };
             let keys = [directory::key(name), key(&id)];
-            directory::change(self, &keys, async |found| {
+            directory::change(&leased, &keys, async |found| {
                 let is_named = found[0].as_deref().is_some_and(|now| now == id.as_bytes());
                 match (is_named, &found[1]) {
                     (true, _) => Ok(Some(entered(&image).omap_remove([directory::key(name)]))),

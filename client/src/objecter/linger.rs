@@ -1,10 +1,12 @@
 //! What has to be said again and again: watches and leases, renewed by the machine for as long as
 //! their handle lives.
 
+use super::barrier::{Stamping, outdated};
 use super::call::{Ask, Call, Owner, State};
 use super::{Objecter, route};
-use crate::ClientEffect;
+use crate::slot::Reply;
 use crate::watch::Notice;
+use crate::{ClientEffect, Response};
 use nacre_types::{Instant, Needs, ObjectId, Outbox};
 use nacre_wire::op::{NotifyAck, ObjectOp, ObjectOpKind, OsdOp, WatchEvent};
 use nacre_wire::{Data, ErrorCode, ObjectName, OpError};
@@ -30,6 +32,10 @@ pub(crate) struct LingerShared {
     pub(crate) valid_until: Cell<Instant>,
     /// It is over, and why.
     pub(crate) lost: RefCell<Option<OpError>>,
+    /// The image's newest snapshot when the last barrier was confirmed.
+    pub(crate) newest_snapshot: Cell<u64>,
+    /// Whether writes under the lease have to name that snapshot.
+    pub(crate) checks_snapshots: Cell<bool>,
 }
 
 impl LingerShared {
@@ -59,11 +65,21 @@ pub(crate) struct Linger {
     pub(crate) interrupted: bool,
     /// Interval of the PG that the last renewal went to.
     pub(crate) route: Option<route::Route>,
+    /// Only the lease of an image's owner has it.
+    pub(crate) stamping: Option<Box<Stamping>>,
 }
 
 impl Objecter {
     pub(crate) fn add_linger(&mut self, id: u64, linger: Linger) {
         self.lingers.insert(id, linger);
+    }
+
+    /// Makes a lease confirm the barriers of its pool. Returns the lock's first description.
+    pub(crate) fn stamp_linger(&mut self, id: u64, mut stamping: Stamping) -> Option<String> {
+        let (linger, map) = (self.lingers.get_mut(&id)?, self.following.osdmap.as_ref()?);
+        let description: String = stamping.begin(map, linger.object.pool);
+        linger.stamping = Some(Box::new(stamping));
+        Some(description)
     }
 
     pub(crate) fn begin_linger(&mut self, id: u64) {
@@ -102,19 +118,36 @@ impl Objecter {
         }
         let due: Vec<u64> = self.lingers.iter().filter_map(due).collect();
         for id in due {
-            let linger = &self.lingers[&id];
-            let kind = linger.op.kind.clone().expect("made from a kind");
+            let linger = self.lingers.get_mut(&id).expect("just seen");
+            let mut kind = linger.op.kind.clone().expect("made from a kind");
+            if let (ObjectOpKind::Lock(lock), Some(stamping)) = (&mut kind, &mut linger.stamping) {
+                stamping.stamp(lock);
+            }
             let mut ask = object_ask(&linger.object, kind.clone());
             if let (ObjectOpKind::Lock(lock), Ask::Object { op, .. }) = (kind, &mut ask) {
                 // A lock that is free has been somebody else's: to renew is not to begin anew.
                 op.ops.insert(0, ObjectOpKind::AssertLocked(lock).into());
             }
-            let call = Call::new(ask, Owner::Linger(id), None);
-            let seq = self.submit(call);
-            // Started here and now.
-            self.fresh.pop_back();
-            self.lingers.get_mut(&id).expect("just seen").call = Some(seq);
-            self.start(now, seq, out);
+            self.ask_for_linger(now, id, ask, out);
+        }
+    }
+
+    fn ask_for_linger(&mut self, now: Instant, id: u64, ask: Ask, out: &mut Outbox<ClientEffect>) {
+        let seq = self.submit(Call::new(ask, Owner::Linger(id), None));
+        // Started here and now.
+        self.fresh.pop_back();
+        self.lingers.get_mut(&id).expect("just seen").call = Some(seq);
+        self.start(now, seq, out);
+    }
+
+    /// A call waits for its lease. An idle owner confirms a barrier only with its next renewal.
+    pub(super) fn hurry_renewal(&mut self, now: Instant, seq: u64) {
+        let lease: Option<u64> = self.calls.get(&seq).and_then(|call| call.lease);
+        if let Some(linger) = lease.and_then(|id| self.lingers.get_mut(&id))
+            && linger.call.is_none()
+            && linger.stamping.as_ref().is_some_and(|it| it.is_behind())
+        {
+            linger.next = linger.next.min(now);
         }
     }
 
@@ -141,13 +174,18 @@ impl Objecter {
         now: Instant,
         id: u64,
         call: &Call,
-        result: Result<(), OpError>,
+        result: Result<Reply, OpError>,
         out: &mut Outbox<ClientEffect>,
     ) {
         let Some(linger) = self.lingers.get_mut(&id) else { return };
         linger.call = None;
+        let mut next: Option<Ask> = None;
         match result {
-            Ok(()) => {
+            Ok(Reply::Operation { reply, data, .. }) if linger.is_reading() => {
+                next = linger.continue_confirmation(Some(Response::new(reply, &data)));
+            }
+            Ok(_) => {
+                next = linger.continue_confirmation(None);
                 linger.interrupted |= linger.is_watch && linger.shared.valid_until.get() < now;
                 linger.shared.valid_until.set(call.started + linger.holds);
                 linger.next = call.started + linger.period;
@@ -167,6 +205,9 @@ impl Objecter {
             }
         }
         self.to_wake.extend(self.lingers[&id].shared.wakers.take());
+        if let Some(ask) = next {
+            self.ask_for_linger(now, id, ask, out);
+        }
         self.resume_leased(now, id, out);
     }
 
@@ -185,9 +226,9 @@ impl Objecter {
     pub(super) fn check_lease(
         &self,
         now: Instant,
-        lease: Option<u64>,
+        call: &Call,
     ) -> Result<(), Result<Needs, OpError>> {
-        let Some(id) = lease else { return Ok(()) };
+        let Some(id) = call.lease else { return Ok(()) };
         let fenced = |reason: &str| Err(Err(OpError::new(ErrorCode::Fenced, reason)));
         let Some(linger) = self.lingers.get(&id) else { return fenced("the lease was released") };
         if let Some(error) = &*linger.shared.lost.borrow() {
@@ -197,6 +238,13 @@ impl Objecter {
             let text =
                 format!("the lease on {} has expired and must be renewed first", linger.object);
             return Err(Ok(Needs::ClientLease(text)));
+        }
+        if linger.stamping.as_ref().is_some_and(|it| it.is_behind()) {
+            let text = format!("the lease on {} must be renewed after a takeover", linger.object);
+            return Err(Ok(Needs::ClientLease(text)));
+        }
+        if linger.is_outdated(call) {
+            return Err(Err(outdated()));
         }
         Ok(())
     }

@@ -401,6 +401,15 @@ impl Fake {
         if command.json.contains("no quorum") {
             return refuse(ErrorCode::NoQuorum, "1 of 3 monitors: no quorum");
         }
+        if command.json.contains("raise-barrier") {
+            let mut step = Incremental::after(&self.map, self.now.as_millis());
+            let epoch = step.epoch.0;
+            let pool = step.pool_mut(&self.map, PoolId(1)).unwrap();
+            pool.options.insert(nacre_maps::Pool::LEASE_BARRIER.into(), epoch.to_string());
+            self.map = self.map.apply(&step).unwrap();
+            let json = format!("{{\"epoch\":{epoch}}}");
+            return CommandReply { json, epoch, ..CommandReply::default() };
+        }
         let order = match Request::parse(&command.json) {
             Ok(Request::Change(order)) => order,
             Ok(Request::Question(Question::MdsBeacon(_))) => {
@@ -510,7 +519,9 @@ impl Fake {
                 let heard = self.heard.entry(osd).or_default();
                 *heard = packet.epoch.max(*heard);
                 let primary = packet.pg.and_then(|pg| self.map.pg(pg)?.primary());
-                if primary != Some(osd) || self.chance(self.faults.refuse) {
+                let barrier = self.map.pool(PoolId(1)).map(nacre_maps::Pool::lease_barrier);
+                let is_early = barrier.is_some_and(|barrier| packet.epoch < barrier);
+                if primary != Some(osd) || is_early || self.chance(self.faults.refuse) {
                     self.refuse(client, osd, request);
                 } else if let Some(list) = &op.list {
                     let pg = packet.pg.unwrap();

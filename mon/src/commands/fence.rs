@@ -5,15 +5,19 @@
 //! with exactly the same osd caps: there is nothing that such a run could do and the sender could
 //! not undo. It may not fence a whole entity, nor anybody with other caps, nor lift a fence.
 //!
+//! An owner that has fallen silent needs no entry here. Whoever may write and lock in a pool may raise
+//! its lease barrier, which takes nothing from a client that still holds its lease.
+//!
 //! A metadata server that serves a file system may fence one instance of any client. The client's
 //! present caps do not matter: they may have been lowered since it mounted.
 
-use super::{Done, Failure};
+use super::upgrade::require_finished;
+use super::{Context, Done, Failure};
 use crate::draft::Draft;
 use crate::service::Service;
-use nacre_admin::fence::{Add, Blocked, Blocklist, Fenced, Rm};
-use nacre_maps::{Access, Fence, OsdMap};
-use nacre_types::{ClientId, EntityName};
+use nacre_admin::fence::{Add, Barrier, Blocked, Blocklist, Fenced, RaiseBarrier, Rm};
+use nacre_maps::{Access, Fence, OsdMap, Pool};
+use nacre_types::{ClientId, EntityName, Feature, PoolId};
 use nacre_wire::ErrorCode;
 
 pub(crate) const BLOCKLIST_MAX: usize = 10_000;
@@ -23,6 +27,11 @@ pub(crate) const SECONDS_MAX: u64 = 24 * 3600;
 /// Most fences of whole instances of one entity that are set this way, and most fences of single
 /// images: one client cannot use up the blocklist of all.
 pub(crate) const RUNS_MAX: usize = 1000;
+/// Each rise of a barrier delays all writers of the pool for a moment, and makes those that
+/// wait at an OSD queue again. So after a burst of rises, it rises only once in this period.
+const BARRIER_PERIOD_MS: u64 = 10_000;
+const BARRIER_BURST: u64 = 20;
+const TO_OWN: Access = Access { read: false, write: true, execute: true };
 
 /// Shuts somebody out; until when, as wall milliseconds. A fence is never shortened, least of all
 /// by those that may set but not lift one.
@@ -84,6 +93,45 @@ pub(super) fn add(draft: &mut Draft<'_>, order: &Add) -> Result<Done<Fenced>, Fa
     Ok(Done::new(format!("{who} is blocked for {seconds} s")).with(Fenced { until_ms }))
 }
 
+pub(super) fn raise_barrier(
+    draft: &mut Draft<'_>,
+    context: &Context<'_>,
+    order: &RaiseBarrier,
+) -> Result<Done<Barrier>, Failure> {
+    require_finished(draft, Feature::LeaseBarrier, "a lease barrier")?;
+    let (id, epoch) = (PoolId(order.pool_id), draft.epoch().0);
+    let no_pool = || Failure::not_found(format!("there is no pool {id}"));
+    let pool: &Pool = draft.pool(id).ok_or_else(no_pool)?;
+    let done = |epoch: u64| Done::new(format!("the barrier is {epoch}")).with(Barrier { epoch });
+
+    if pool.lease_barrier().0 > order.above {
+        return Ok(done(pool.lease_barrier().0));
+    }
+    if order.above >= epoch {
+        return Err(Failure::invalid(format!("there is no epoch {} yet", order.above)));
+    }
+
+    // Each rise books one period. A booking too far ahead is from a clock that has been set back.
+    let (now_ms, burst_ms) = (context.wall_ms, BARRIER_BURST * BARRIER_PERIOD_MS);
+    let booked = pool.options.get(Pool::LEASE_BARRIER).and_then(|it| it.split_once(' '));
+    let booked_ms: u64 = booked.and_then(|(_, ms)| ms.parse().ok()).unwrap_or(0);
+    let ahead_ms: u64 =
+        Some(booked_ms.saturating_sub(now_ms)).filter(|&ms| ms <= 2 * burst_ms).unwrap_or(0);
+    if ahead_ms >= burst_ms {
+        return Err(Failure::new(ErrorCode::Busy, "the barrier has risen too often: try again"));
+    }
+
+    let value: String = format!("{epoch} {}", now_ms + ahead_ms + BARRIER_PERIOD_MS);
+    draft.pool_mut(id).ok_or_else(no_pool)?.options.insert(Pool::LEASE_BARRIER.into(), value);
+    Ok(done(epoch))
+}
+
+/// Whether an entity could own an image in that pool.
+pub(super) fn may_raise(service: &Service, entity: &EntityName, order: &RaiseBarrier) -> bool {
+    let pool: Option<&Pool> = service.osdmap.pool(PoolId(order.pool_id));
+    pool.is_some_and(|pool| service.auth.allow_object(entity, TO_OWN, &pool.name, &order.namespace))
+}
+
 pub(super) fn rm(draft: &mut Draft<'_>, order: &Rm) -> Result<Done, Failure> {
     let who = &order.client.0;
     if !draft.state.osdmap.blocklist().contains_key(who) && !draft.step.blocklist.contains_key(who)
@@ -111,7 +159,6 @@ pub(super) fn permits(
     order: &Add,
 ) -> Result<bool, Failure> {
     let who = &order.client.0;
-    let to_own = Access { read: false, write: true, execute: true };
     let caps = |entity: &EntityName| service.auth.caps(entity, "osd");
     let uses_files = |client: &EntityName| {
         !service.auth.contains(client) || service.auth.caps(client, "mds").is_some()
@@ -125,7 +172,7 @@ pub(super) fn permits(
         _ => caps(entity) == caps(&who.entity),
     };
     let may = matches!(who.entity, EntityName::Client(_)) && beneath;
-    if who.run.is_none() || !may || !caps(entity).is_some_and(|caps| caps.allow_somewhere(to_own)) {
+    if who.run.is_none() || !may || !caps(entity).is_some_and(|caps| caps.allow_somewhere(TO_OWN)) {
         return Ok(false);
     }
     let refuse = |text| Err(Failure::new(ErrorCode::NotPermitted, text));

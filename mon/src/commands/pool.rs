@@ -303,6 +303,7 @@ pub(crate) fn rule_id(draft: &Draft<'_>, rule: &str) -> Result<u32, Failure> {
 
 fn details(map: &OsdMap, id: PoolId, pool: &Pool) -> nacre_admin::pool::Pool {
     let mut options = pool.options.clone();
+    options.remove(Pool::LEASE_BARRIER);
     if let Some(rule) = pool.shard_pool().and_then(|id| map.crush().rule(map.pool(id)?.rule)) {
         options.insert(erasure::RULE.into(), rule.name.clone());
         options.insert(Pool::ERASURE_IDLE.into(), pool.erasure_idle().as_secs().to_string());

@@ -1,4 +1,4 @@
-//! The limits of the blocklist.
+//! The limits of the blocklist, and of lease barriers.
 
 use super::harness::World;
 use nacre_wire::ErrorCode;
@@ -33,4 +33,38 @@ fn fences_of_images_warn_at_half_their_limit_and_merge_into_one_of_the_instance(
         world.mon(0).osdmap().blocklist().keys().map(|f| f.to_string()).collect();
     assert_eq!(left, ["client.a:1", "client.a:2/0"]);
     assert!(!warns(&mut world));
+}
+
+#[test]
+fn only_a_pools_writers_raise_its_barrier_and_not_without_end() {
+    let mut world = World::new(1, 1);
+    world.elect();
+    world.add_osd("h0");
+    world.ok(json!({"prefix": "osd pool create", "pool": "p", "pg_num": 1}));
+    for (entity, osd) in [("client.a", "allow rwx pool=p namespace=a"), ("client.r", "allow r")] {
+        let caps = json!({"mon": "allow r", "osd": osd});
+        world.ok(json!({"prefix": "auth get-or-create", "entity": entity, "caps": caps}));
+    }
+    let barrier = |world: &World| world.mon(0).osdmap().pools().next().unwrap().1.lease_barrier().0;
+    let raise = |world: &mut World, who: &str, namespace: &str, above: u64| {
+        let order = json!({
+            "prefix": "osd pool raise-barrier", "pool_id": 1, "namespace": namespace, "above": above,
+        });
+        ErrorCode::from_raw(world.command_as(who, 0, order, b"").code)
+    };
+
+    assert_eq!(raise(&mut world, "client.r", "a", 0), ErrorCode::NotPermitted);
+    assert_eq!(raise(&mut world, "client.a", "b", 0), ErrorCode::NotPermitted);
+    assert_eq!(raise(&mut world, "client.a", "a", u64::MAX), ErrorCode::InvalidArgument);
+    assert_eq!(raise(&mut world, "client.a", "a", 0), ErrorCode::Ok);
+    let first = barrier(&world);
+    assert_eq!(raise(&mut world, "client.a", "a", first - 1), ErrorCode::Ok);
+    assert_eq!(barrier(&world), first, "one barrier serves all earlier stamps");
+
+    let again = |world: &mut World| raise(world, "client.a", "a", barrier(world));
+    let rises = (0..100).take_while(|_| again(&mut world) == ErrorCode::Ok).count();
+    assert!((19..30).contains(&rises), "{rises} rises at once");
+    assert_eq!(again(&mut world), ErrorCode::Busy);
+    world.run(std::time::Duration::from_secs(10));
+    assert_eq!(again(&mut world), ErrorCode::Ok);
 }

@@ -23,7 +23,8 @@ pub fn copy(context: &Context, from: &ImageSpec, to: &ImageSpec, deep: bool) -> 
         (options.deep, options.open) = (deep, to_write("image cp"));
         let work = async |image: &Image| {
             if from.snapshot.is_none()
-                && let Some(owner) = image.owners().await?.first()
+                && let Some(owner) =
+                    image.owners().await?.iter().find(|it| !it.lease_left.is_zero())
             {
                 anyhow::bail!(
                     "{from} is open for writing by {owner}: take a snapshot, and copy that"

@@ -3,8 +3,8 @@
 //! Looked at when a request comes, before anything of it is kept, and again when its turn has come:
 //! it may have waited for long, and rights are taken away at once.
 
-use nacre_maps::{Access, AuthMap, Caps, OsdMap};
-use nacre_types::{ClientId, EntityName, ObjectId, PoolId, mutant};
+use nacre_maps::{Access, AuthMap, Caps, OsdMap, Pool};
+use nacre_types::{ClientId, EntityName, Epoch, ObjectId, PoolId, mutant};
 use nacre_wire::ErrorCode;
 use nacre_wire::op::{Effect, ObjectOp, ObjectOpKind, OsdOp, Source};
 
@@ -94,6 +94,23 @@ pub(crate) fn check_fence(
         _ => String::new(),
     };
     Err((ErrorCode::Fenced, format!("{entity}:{client} is blocklisted{what}")))
+}
+
+/// Whether a write to an image was sent with an osdmap that has the pool's lease barrier.
+pub(crate) fn check_barrier(
+    map: &OsdMap,
+    sent_in: Epoch,
+    object: &ObjectId,
+) -> Result<(), (ErrorCode, String)> {
+    let is_before = |pool: &Pool| sent_in < pool.lease_barrier();
+    if sent_in >= map.epoch()
+        || object.series().is_none()
+        || !map.pool(object.pool).is_some_and(is_before)
+        || mutant!(BarrierIgnored)
+    {
+        return Ok(());
+    }
+    Err((ErrorCode::TryAgain, format!("the pool's lease barrier is newer than epoch {sent_in}")))
 }
 
 /// Whether an entity may watch an object.

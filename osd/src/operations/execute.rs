@@ -374,6 +374,9 @@ impl Pg {
             if let (Some(stopwatch), Some(measured)) = (&mut op.stopwatch, measured) {
                 stopwatch.committed(self.me, ctx.now, measured);
             }
+            if op.data.bytes.is_empty() && reply.code == ErrorCode::Ok as i32 {
+                self.drop_watches_of_deposed(ctx, &op);
+            }
             for action in &op.watch {
                 if *action == WatchAction::ObjectRemoved {
                     self.watch.object_removed(&write.object);

@@ -289,7 +289,8 @@ impl Pg {
             )?;
             op.judged = as_of;
         }
-        rights::check_fence(&ctx.map, entity, client, &op.object)
+        rights::check_fence(&ctx.map, entity, client, &op.object)?;
+        if op.write { rights::check_barrier(&ctx.map, op.sent_in, &op.object) } else { Ok(()) }
     }
 
     /// Members that have not committed the oldest write in flight.

@@ -4,12 +4,14 @@
 //! changes no list, and writes nothing.
 
 use crate::objects::rights;
-use crate::pg::state::pipeline::Stage;
+use crate::pg::state::pipeline::{ClientOp, Stage};
 use crate::pg::{Pg, PgContext, Readiness};
 use nacre_store::StoreError;
 use nacre_types::{Feature, Instant, ObjectId, mutant};
+use nacre_wire::op::ObjectOpKind;
 use std::time::Duration;
 
+const IMAGE_OWNER_LOCK: &str = "owner";
 /// While the object cannot be written.
 const RETRY_PERIOD: Duration = Duration::from_millis(100);
 /// A PG on a full OSD stores no more watchers. A watch needs no right to write, and must not use up
@@ -38,6 +40,22 @@ impl Pg {
         if ctx.map.has(Feature::PgSplit) {
             self.watch.disconnect_all();
             self.deliver_watch(ctx);
+        }
+    }
+
+    /// Ends the watches of clients from whom a request has taken an image. If they are dead, the
+    /// new owner would otherwise wait for them in each notification.
+    pub(super) fn drop_watches_of_deposed(&mut self, ctx: &mut PgContext<'_>, op: &ClientOp) {
+        for kind in op.message.ops.iter().filter_map(|it| it.kind.as_ref()) {
+            if let ObjectOpKind::BreakLock(lock) = kind
+                && lock.name == IMAGE_OWNER_LOCK
+                && lock.client != op.request.client.number
+                && op.object.series().is_some()
+                && ctx.map.has(Feature::LeaseBarrier)
+            {
+                self.watch.retain(|head, _, who| who.number != lock.client || *head != *op.object);
+                self.deliver_watch(ctx);
+            }
         }
     }
 

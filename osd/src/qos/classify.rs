@@ -50,7 +50,15 @@ impl Request<'_> {
                     | NotifyAck(_)
             )
         };
+        let is_confirmation = || match &self.message.ops[..] {
+            [read, assertion] => {
+                matches!(&read.kind, Some(ObjectOpKind::OmapGet(it)) if it.keys == ["header"])
+                    && matches!(assertion.kind, Some(AssertLocked(_)))
+            }
+            _ => false,
+        };
         matches!(self.entity, EntityName::Mds(_))
+            || is_confirmation()
             || (self.message.list.is_none() && self.kinds().all(is_lease))
     }
 

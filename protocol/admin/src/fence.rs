@@ -21,6 +21,32 @@ pub struct Fenced {
 
 impl Answer for Fenced {}
 
+/// Raises a pool's lease barrier above an owner's stamp.
+#[doc(hidden)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RaiseBarrier {
+    pub pool_id: u32,
+    /// One in which the sender may write.
+    pub namespace: String,
+    pub above: u64,
+}
+
+impl RaiseBarrier {
+    pub fn new(pool_id: u32, namespace: &str, above: u64) -> RaiseBarrier {
+        RaiseBarrier { pool_id, namespace: namespace.into(), above }
+    }
+}
+
+/// The answer to `osd pool raise-barrier`.
+#[doc(hidden)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Barrier {
+    pub epoch: u64,
+}
+
+impl Answer for Barrier {}
+
 /// Lets a client in again.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rm {

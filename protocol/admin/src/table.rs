@@ -63,12 +63,12 @@ const MUM: bool = false;
 
 macro_rules! commands {
     ($($(#[$doc:meta])* $group:ident {$(
-        $words:literal $(| $other:literal)? $access:ident $audited:ident $name:ident($command:ty) -> $answer:ty;
+        $(#[$mark:meta])* $words:literal $(| $other:literal)? $access:ident $audited:ident $name:ident($command:ty) -> $answer:ty;
     )*})*) => {$(
         $(#[$doc])*
         #[derive(Clone, Debug, Serialize)]
         #[serde(untagged)]
-        pub enum $group {$($name($command)),*}
+        pub enum $group {$($(#[$mark])* $name($command)),*}
 
         impl $group {
             const WORDS: &[&str] = &[$($words),*];
@@ -284,6 +284,8 @@ commands! {
         "disk-key confirm"                 ALL   MUM ConfirmDiskKeys(keys::ConfirmDiskKeys) -> ();
         "disk-key bind"                    ALL   LOG BindDisk(keys::BindDisk) -> auth::Issued;
         "disk-key rotate"                  ALL   LOG RotateDiskKeys(keys::RotateDiskKeys) -> ();
+        #[doc(hidden)]
+        "osd pool raise-barrier"           WRITE MUM RaiseBarrier(fence::RaiseBarrier) -> fence::Barrier;
     }
     /// The questions that were added after 0.2.0.
     #[non_exhaustive]

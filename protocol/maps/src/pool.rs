@@ -94,6 +94,17 @@ pub struct SnapChanges {
 }
 
 impl Pool {
+    /// The option with the pool's lease barrier and the wall time up to which its rises are booked, as `EPOCH MS`.
+    #[doc(hidden)]
+    pub const LEASE_BARRIER: &str = "lease_barrier";
+
+    /// OSDs refuse writes to images that were sent with an older osdmap than this.
+    #[doc(hidden)]
+    pub fn lease_barrier(&self) -> Epoch {
+        let epoch = self.options.get(Pool::LEASE_BARRIER).and_then(|it| it.split(' ').next());
+        Epoch(epoch.and_then(|it| it.parse().ok()).unwrap_or(0))
+    }
+
     /// The option that the monitors set while one of the pool's OSDs is full.
     pub const NO_SPACE: &str = "no_space";
 

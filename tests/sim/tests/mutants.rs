@@ -12,6 +12,9 @@ const SEEDS: u64 = 80;
 
 const QUICK: &[&str] = &[
     "disks-share-image",
+    "barrier-ignored",
+    "barrier-unconfirmed",
+    "missed-snapshot-ignored",
     "move-skips-last-writes",
     "stored-objects-stale",
     "mirror-point-unchecked",

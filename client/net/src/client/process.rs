@@ -74,6 +74,7 @@ mod tests {
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
         let living = Process::at_work(child.id()).unwrap().to_string();
         assert!(!is_over(&living));
+        assert!(!is_over(&format!("{living}/\u{1f}17")), "a lock has a stamp after the name");
         child.kill().unwrap();
         // Its end is told before anybody has asked for it.
         while !is_over(&living) {

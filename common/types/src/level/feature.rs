@@ -109,6 +109,8 @@ features! {
     4 CodedUpkeep "Coded pools that free space when they are full, and keep snapshots shared when they return to replicas"
     #[doc(hidden)]
     4 Salvage "Recovering an unfound object from a copy with unacknowledged writes, and reverting a snapshot whose trim was lost"
+    #[doc(hidden)]
+    4 LeaseBarrier "Taking over images from dead clients without the blocklist, and snapshots of their images"
 }
 
 #[cfg(test)]

@@ -183,7 +183,12 @@ impl Catalogue {
             parameters: found.present_parameters(),
             bytes: found.usable_bytes(),
             holder: (!holders.is_empty()).then(|| holders.join(", ")),
-            node: owners.first().and_then(|owner| machine(&owner.place)).map(str::to_owned),
+            // An owner whose lease has ended keeps no other node from using the volume.
+            node: owners
+                .iter()
+                .find(|owner| !owner.lease_left.is_zero())
+                .and_then(|owner| machine(&owner.place))
+                .map(str::to_owned),
             name: found.image.name,
         })
     }

@@ -19,6 +19,9 @@ use prost::Message;
 /// A renewal of a shared lock needs nobody's place, so it leaves expired holders this long to return.
 const SHARED_GRACE_MS: u64 = 300_000;
 
+/// What stands before the lease barrier that a holder has confirmed, in its description.
+const STAMP_MARK: &str = "/\u{1f}";
+
 /// What leases are measured by. Milliseconds of the primary's monotonic clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LeaseClock {
@@ -113,7 +116,9 @@ impl LockState {
         let is_shared_renewal = lock.shared && self.holders.iter().any(mine);
         let grace_ms = if is_shared_renewal { SHARED_GRACE_MS } else { 0 };
         let earlier = LeaseClock { now_ms: clock.now_ms.saturating_sub(grace_ms), ..clock };
-        others.retain(|holder| !holder.expired(earlier) && holder.is_known(auth));
+        // An image's owner with a stamp may still write, until a client stops it and breaks its lock.
+        let stays = |it: &StoredHolder| !it.expired(earlier) || it.description.contains(STAMP_MARK);
+        others.retain(|holder| stays(holder) && holder.is_known(auth));
         if let Some(other) = others.iter().find(|other| !(other.shared && lock.shared)) {
             return fail(
                 ErrorCode::Busy,

@@ -57,6 +57,12 @@ pub fn way(bug: Mutant) -> Way {
         }
         Mutant::PriorLeaseIgnored => Way::Scenario(include_str!("prior-lease.txt")),
         Mutant::LeaseForgottenAtRestart => Way::Scenario(include_str!("lease-forgotten.txt")),
+        Mutant::BarrierIgnored => {
+            Way::Scenario(include_str!("../../../scenarios/f90-silent-owner-is-replaced.txt"))
+        }
+        Mutant::BarrierUnconfirmed | Mutant::MissedSnapshotIgnored => {
+            Way::Scenario(include_str!("../../../scenarios/f90-silent-owner-misses-a-snapshot.txt"))
+        }
         Mutant::BlocklistIgnored => Way::Scenario(include_str!("fenced.txt")),
         Mutant::CommitOfChangeUnwritten => Way::Scenario(include_str!(
             "../../../scenarios/f05-power-cut-after-reconfiguration.txt"

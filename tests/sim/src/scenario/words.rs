@@ -37,7 +37,8 @@
 //! snap NAME | unsnap NAME | CLIENT read OBJECT at NAME is NUMBER
 //!                                              writes after `snap` preserve it
 //! CLIENT image make NAME | open NAME | take NAME | write NAME BLOCK NUMBER | flush NAME
-//!     | read NAME BLOCK is NUMBER
+//!     | read NAME[@SNAPSHOT] BLOCK is NUMBER | snap NAME SNAPSHOT
+//! CLIENT image writes NAME BLOCK NUMBER        nobody waits for the answer
 //! CLIENT image write NAME BLOCK NUMBER is refused
 //! scrub|deep-scrub|repair | errors | no errors      after a deep scrub, found by it
 //! state WORD within SECONDS | health CODE within SECONDS | no health CODE within SECONDS
@@ -544,14 +545,39 @@ impl Scenario {
                     _ => Err("not a step".into()),
                 }
             }
+            ["writes", name, block, id] => {
+                let image = opened(name)?;
+                let (at, id): (u64, u8) = (number(block)?, number(id)?);
+                let node = self.node(client)?;
+                self.cluster.as_client(node, move |_| async move {
+                    let _ = image.write(at * BLOCK, vec![id; BLOCK as usize]).await;
+                });
+                Ok(())
+            }
+            ["snap", name, snapshot] => {
+                let (name, snapshot) = (name.to_string(), snapshot.to_string());
+                self.as_client(client, move |pool| async move {
+                    let image =
+                        pool.open_image(&name, OpenOptions::default()).await.map_err(text)?;
+                    let taken = image.create_snapshot(&snapshot).await;
+                    taken.and(image.close().await).map_err(text)
+                })
+            }
             ["flush", name] => {
                 let image = opened(name)?;
                 self.as_client(client, move |_| async move { image.flush().await.map_err(text) })
             }
             ["read", name, block, "is", id] => {
-                let image = opened(name)?;
+                let (image, name) = (opened(name), name.to_string());
                 let (at, id): (u64, u8) = (number(block)?, number(id)?);
-                let bytes = self.as_client(client, move |_| async move {
+                let bytes = self.as_client(client, move |pool| async move {
+                    let image = match name.split_once('@') {
+                        Some((name, snapshot)) => {
+                            let opened = pool.open_image(name, OpenOptions::at(snapshot)).await;
+                            Rc::new(opened.map_err(text)?)
+                        }
+                        None => image?,
+                    };
                     image.read(at * BLOCK, BLOCK).await.map_err(text)
                 })?;
                 if bytes.iter().all(|byte| *byte == id) {
