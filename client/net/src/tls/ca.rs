@@ -8,6 +8,12 @@ use rcgen::{
 use std::time::Duration;
 use time::OffsetDateTime;
 
+/// The library's default is P-384. Its handshakes are several times slower, and a credential with it
+/// does not fit into a secret of libvirt.
+fn generate_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
 /// The CA outlives every disk of the cluster.
 const CA_YEARS: u32 = 20;
 /// Certificates are made anew with the daemon or client, seldom otherwise.
@@ -78,7 +84,7 @@ impl ClusterCa {
     }
 
     fn generate(fsid: &str, generation: u64) -> Result<ClusterCa, CaError> {
-        let key = KeyPair::generate().map_err(CaError::Generate)?;
+        let key = generate_key().map_err(CaError::Generate)?;
         let params = ca_params(fsid, generation);
         let certificate =
             params.self_signed(&key).map_err(|e| CaError::Certificate(e.to_string()))?;
@@ -264,7 +270,7 @@ pub struct Identity {
 impl Identity {
     /// A new key pair, from the system's randomness.
     pub fn generate() -> Result<Identity, CaError> {
-        Ok(Identity { key: KeyPair::generate().map_err(CaError::Generate)? })
+        Ok(Identity { key: generate_key().map_err(CaError::Generate)? })
     }
 
     /// The key pair of a private key in PEM; `CaError::Key` if the text is none.

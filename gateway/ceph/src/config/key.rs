@@ -59,3 +59,22 @@ pub fn parse(key: &str) -> Option<Credentials> {
     Some(Credentials { fsid, entity, monitors, ca_pem, cert_pem, key_pem })
         .filter(|it| it.check().is_ok())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_net::tls::{ClusterCa, Validity};
+
+    #[test]
+    fn a_key_fits_into_a_secret_of_libvirt_with_a_monitor() {
+        let fsid = "bb1e4ff5-6f97-4c35-8233-e1946d3e9c78".to_owned();
+        let (ca, entity) = (ClusterCa::create(&fsid).unwrap(), "client.pve".parse().unwrap());
+        let (cert_pem, key_pem) = ca.issue(&entity, Validity::default()).unwrap();
+        let (ca_pem, monitors) =
+            (ca.certificate_pem().into(), vec![any_monitor_at("10.0.0.1:6789")]);
+
+        let key = key_of(&Credentials { fsid, entity, monitors, ca_pem, cert_pem, key_pem });
+        assert!(key.len() <= KEY_BYTES_MAX, "it has {} bytes", key.len());
+        assert_eq!(parse(&key).unwrap().monitors.len(), 1);
+    }
+}
