@@ -83,7 +83,7 @@ fn a_dead_administrator_blocks_neither_guests_nor_commands() -> Result<()> {
     as_guest("resize rbd/disk2 --size 512K --allow-shrink")?;
     as_guest("trash mv rbd/disk3")?;
     as_guest("rm rbd/disk4 --yes")?;
-    as_guest("snap rollback rbd/disk5@a --yes")?;
+    as_guest("snap rollback rbd/disk5@a")?;
     epoch_without_fences(&cluster).map(drop)
 }
 
