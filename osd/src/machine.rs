@@ -201,8 +201,13 @@ impl<S: ObjectStore> Machine for Osd<S> {
             OsdEvent::Received { from, ref mut packet } => self.receive(now, from, packet, out),
             OsdEvent::SessionClosed(session) => self.session_closed(now, session, out),
             OsdEvent::PeerRefused { osd, address } => self.peer_refused(now, osd, &address, out),
-            OsdEvent::Disk(_) | OsdEvent::KvFlushed { .. } | OsdEvent::Gathered => {
-                self.drive_store(now, event, out);
+            OsdEvent::Disk(done) => self.disk_done(now, done),
+            OsdEvent::KvFlushed { token, result } => self.core.store.kv_flushed(token, result),
+            OsdEvent::Gathered => {
+                self.submit_to_disk(now, out);
+                // The previous step has done all other work, unless the store has news now.
+                let Some(event) = self.core.store.poll_event() else { return self.gather(out) };
+                self.store_event(now, event, out);
             }
             OsdEvent::Stop => self.begin_stop(now, out),
         }
@@ -216,9 +221,7 @@ impl<S: ObjectStore> Machine for Osd<S> {
         }
         self.retime();
         self.advance_stop(now, out);
-        if self.core.store.wants_disk() {
-            out.push(OsdEffect::Gather);
-        }
+        self.gather(out);
     }
 
     fn next_deadline(&self) -> Option<Instant> {
@@ -243,24 +246,34 @@ impl<S: ObjectStore> Osd<S> {
     /// Passes the store its events, and ignores all others.
     fn drive_store(&mut self, now: Instant, event: OsdEvent, out: &mut Outbox<OsdEffect>) {
         match event {
-            OsdEvent::Disk(done) => {
-                if done.token == device_latency::PROBE_TOKEN {
-                    self.core.device.probe_completed(now, done.result.is_err());
-                } else {
-                    self.core.device.completed(now, done.token);
-                    self.core.store.disk_done(done);
-                }
-                self.core.stages.journal.look(now, &self.core.store.stats());
-            }
+            OsdEvent::Disk(done) => self.disk_done(now, done),
             OsdEvent::KvFlushed { token, result } => self.core.store.kv_flushed(token, result),
-            OsdEvent::Gathered => {
-                while let Some(request) = self.core.store.poll_disk() {
-                    self.core.device.submitted(now, &request);
-                    out.push(OsdEffect::Disk(request));
-                }
-                self.core.stages.journal.look(now, &self.core.store.stats());
-            }
+            OsdEvent::Gathered => self.submit_to_disk(now, out),
             _ => {}
+        }
+    }
+
+    fn disk_done(&mut self, now: Instant, done: nacre_store::DiskDone) {
+        if done.token == device_latency::PROBE_TOKEN {
+            self.core.device.probe_completed(now, done.result.is_err());
+        } else {
+            self.core.device.completed(now, done.token);
+            self.core.store.disk_done(done);
+        }
+        self.core.stages.journal.look(now, &self.core.store.stats());
+    }
+
+    fn submit_to_disk(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
+        while let Some(request) = self.core.store.poll_disk() {
+            self.core.device.submitted(now, &request);
+            out.push(OsdEffect::Disk(request));
+        }
+        self.core.stages.journal.look(now, &self.core.store.stats());
+    }
+
+    fn gather(&self, out: &mut Outbox<OsdEffect>) {
+        if self.core.store.wants_disk() {
+            out.push(OsdEffect::Gather);
         }
     }
 

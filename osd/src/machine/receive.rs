@@ -81,6 +81,10 @@ impl<S: ObjectStore> Osd<S> {
             Message::RepOpReply(_) | Message::Lease(_) | Message::LeaseAck(_) => {
                 self.on_pgs_message(now, from, (packet, &extensions), out);
             }
+            Message::RepOp(_) if let EntityName::Osd(osd) = from.entity => {
+                let packet = std::mem::replace(packet, Packet::placeholder());
+                self.on_pg_message(now, osd, from, packet, out);
+            }
             _ => {
                 let packet = std::mem::replace(packet, Packet::placeholder());
                 self.on_other(now, from, (packet, &extensions), out);

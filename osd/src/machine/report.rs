@@ -157,10 +157,7 @@ impl<S: ObjectStore> Osd<S> {
 
     /// Pings the OSDs whose fullness coded PGs wait for, because a pong reports it.
     fn send_probes(&mut self, now: Instant, out: &mut Outbox<OsdEffect>) {
-        let osds = self.core.shared.reclaim.take_probes(now);
-        if osds.is_empty() {
-            return;
-        }
+        let Some(osds) = self.core.shared.reclaim.take_probes(now) else { return };
 
         let (from, from_instance) = (self.core.config.id.0, self.core.config.instance);
         let ping = |osd: OsdId| {

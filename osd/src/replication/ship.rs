@@ -63,13 +63,17 @@ impl Pg {
             self.backfill_removed(&to_come);
         }
         let mut lacking = self.lacking_family(&object, &decoded);
-        lacking.append(&mut self.lacking_source(&object, &decoded));
+        if decoded.iter().any(|entry| entry.made_of.is_some()) {
+            lacking.append(&mut self.lacking_source(&object, &decoded));
+        }
         for entry in decoded.iter().filter(|entry| entry.is_delete()) {
             self.recovery_on_removal(ctx, &entry.object, &lacking);
         }
         self.note_lacking(&lacking, &decoded);
         let mut entries_only: BTreeSet<OsdId> = to_come;
-        entries_only.append(&mut lacking);
+        if !lacking.is_empty() {
+            entries_only.append(&mut lacking);
+        }
         let encoded: Vec<Bytes> =
             entries.iter().map(|entry| entry.encode_to_vec().into()).collect();
         let in_flight = InFlight {
@@ -87,8 +91,8 @@ impl Pg {
         for osd in replicas {
             self.ship(ctx, osd, &in_flight, trim_to);
         }
+        self.pipeline.queue_of(&in_flight.object).writers += 1;
         self.writes.submitted(in_flight);
-        self.pipeline.queue_of(&object.head()).writers += 1;
         let touched: Vec<ObjectId> = match self.clean {
             true => Vec::new(),
             false => decoded

@@ -152,7 +152,8 @@ impl<K: Kv> Store<K> {
 
     /// Encodes the shards that have changed into the gathering layer.
     pub(crate) fn put_shards(&mut self, object: &mut Object) {
-        for index in std::mem::take(&mut object.dirty_shards) {
+        // This keeps the set's memory for the next write.
+        while let Some(index) = object.dirty_shards.pop_first() {
             let Some(key) = key_of(object, index) else { continue };
             let shard = &object.shards[&index];
             let value = (!shard.is_empty()).then(|| shard.encode());

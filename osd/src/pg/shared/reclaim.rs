@@ -37,12 +37,12 @@ impl Reclaim {
         self.to_probe.extend(osds);
     }
 
-    pub fn take_probes(&mut self, now: Instant) -> BTreeSet<OsdId> {
+    pub fn take_probes(&mut self, now: Instant) -> Option<BTreeSet<OsdId>> {
         if self.to_probe.is_empty() || now < self.next_probe {
-            return BTreeSet::new();
+            return None;
         }
         self.next_probe = now + PROBE_PERIOD;
-        std::mem::take(&mut self.to_probe)
+        Some(std::mem::take(&mut self.to_probe))
     }
 
     pub fn note_written(&mut self, now: Instant, bytes: u64) {
