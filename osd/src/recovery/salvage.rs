@@ -217,11 +217,11 @@ impl Pg {
             || self.open_offer(object).is_some_and(|offer| offer.writes.iter().any(is_waiting))
     }
 
-    /// What an administrator's revert would adopt.
+    /// What an administrator's revert would adopt. It undoes nothing.
     pub(super) fn salvage_outlook(&self, object: &ObjectId) -> Option<Outlook> {
         let offer: &Offer = self.open_offer(object)?;
         let adopted: Vec<Entry> = offer.writes.clone();
-        Some(Outlook { to: offer.version, harmless: false, clones: vec![], adopted: Some(adopted) })
+        Some(Outlook { to: offer.version, harmless: true, clones: vec![], adopted: Some(adopted) })
     }
 
     fn adopt_if_awaited(&mut self, ctx: &mut PgContext<'_>, object: &ObjectId) {

@@ -204,12 +204,6 @@ impl Pg {
                     let why = "a clone can be reverted only after `nacre upgrade finish`".into();
                     left.push(NotReverted { object: object.to_string(), why });
                 }
-                Ok(Outlook { to, adopted: Some(_), .. }) if !sure => {
-                    let why = format!(
-                        "its last good copy, {to}, also has writes that were never acknowledged: repeat this with --yes-i-really-mean-it to keep them"
-                    );
-                    left.push(NotReverted { object: object.to_string(), why });
-                }
                 Ok(Outlook { to, harmless: false, .. }) if !sure => {
                     let why = format!(
                         "reverting to {to} loses writes that clients saw acknowledged, or have read"

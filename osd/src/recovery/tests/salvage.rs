@@ -73,12 +73,12 @@ fn without_its_requests_the_copy_is_adopted_only_on_demand_and_also_after_restar
         c.kill(holder);
         c.start(holder);
         c.wait(10);
-        let refusal = order(&mut c, "mark_unfound_lost", json!({"mode": "revert"})).unwrap_err();
-        assert!(refusal.contains("never acknowledged"), "{refusal}");
+        let listed = order(&mut c, "list_unfound", json!({})).unwrap();
+        assert_eq!(listed["objects"][0]["revert"]["loses_nothing"], true, "{listed}");
 
         // The next interval finds the revert in the log, and the copy under its old version.
         c.dropped = Some("Pull");
-        order(&mut c, "mark_unfound_lost", json!({"mode": "revert", "yes": true})).unwrap();
+        order(&mut c, "mark_unfound_lost", json!({"mode": "revert"})).unwrap();
         c.wait(1);
         c.kill(holder);
         c.dropped = None;
