@@ -85,3 +85,18 @@ fn restore_sigpipe() {
         libc::signal(libc::SIGPIPE, libc::SIG_DFL);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    /// `.cargo/config.toml` sets the option. Without it, each small write is copied once more.
+    #[test]
+    fn the_allocator_aligns_blocks_for_direct_io() {
+        for bytes in [4096, 8192, 16384] {
+            let blocks: Vec<Vec<u8>> = (0..100).map(|_| Vec::with_capacity(bytes)).collect();
+            assert!(
+                blocks.iter().all(|block| block.as_ptr().addr().is_multiple_of(512)),
+                "{bytes}"
+            );
+        }
+    }
+}
