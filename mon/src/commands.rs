@@ -251,7 +251,7 @@ fn look_later(
     match question {
         LaterQuestion::JobLs(asked) => told(asked, &job::ls(state, context.wall_ms)),
         LaterQuestion::QosLs(asked) => told(asked, &qos::ls(state, context.entity)),
-        LaterQuestion::KeyStatus(asked) => told(asked, &rotation::status(state)),
+        LaterQuestion::KeyStatus(asked) => told(asked, &rotation::status(state, context.entity)),
         LaterQuestion::GetDiskKeys(asked) => {
             told(asked, &disk_keys::get(state, context.entity, asked)?)
         }

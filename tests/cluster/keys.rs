@@ -67,6 +67,8 @@ fn the_ca_is_replaced_under_load_while_a_host_is_down() -> Result<()> {
     let mut clients = Clients::start(&mut machines)?;
     clients.wait_progress()?;
     machines.power_off("3")?;
+    machines.types("1", "nacre auth get client.gone --cap 'mon=allow r' -o gone.nacre")?;
+    machines.types("1", "nacre auth rotate client.gone; nacre auth rotate client.gone --finish")?;
     let daemon_keys = "grep -hA1 'BEGIN PRIVATE' h[12]/*/keyring.nacre | grep -v -e --";
     machines.types(
         "1",
@@ -93,10 +95,16 @@ fn the_ca_is_replaced_under_load_while_a_host_is_down() -> Result<()> {
 
     // The machines share this /etc, so the command gets one of its own.
     machines.types("3", "mkdir -p etc/nacre; install -m 640 old.nacre etc/nacre/node.nacre")?;
+    machines.types(
+        "3",
+        "install -m 600 -o nobody old.nacre etc/nacre/user.nacre; cp gone.nacre etc/nacre",
+    )?;
     let renew = "mount -t overlay -o lowerdir=/etc:etc none /etc; mount --bind etc/nacre /etc/nacre; \
                  nacre ca renew --dir h3";
     machines.types("3", &format!("unshare -m sh -ec '{renew}'; nacre host start --dir h3"))?;
     machines.types("3", "nacre --cluster etc/nacre/node.nacre pool ls")?;
+    machines
+        .types("3", "cmp old.nacre etc/nacre/user.nacre; cmp gone.nacre etc/nacre/gone.nacre")?;
     says(&machines.types("3", "stat -c %a etc/nacre/node.nacre")?, &["640"])?;
     machines.wait_healthy()?;
     let listed = machines

@@ -12,7 +12,7 @@ use nacre_wire::ErrorCode;
 const PEM_BYTES_MAX: usize = 4096;
 const CA_IS_ROTATING: &str = "the CA is being replaced: run `nacre ca rotate --finish` first";
 
-pub(super) fn status(state: &Service) -> Keys {
+pub(super) fn status(state: &Service, asker: &EntityName) -> Keys {
     let is_ca_rotating = state.is_ca_rotating();
     let lacks_new = |entity: &&EntityName| {
         is_ca_rotating
@@ -21,6 +21,10 @@ pub(super) fn status(state: &Service) -> Keys {
             && state.key(&format!("{RENEWED}{entity}")).is_empty()
     };
     let numbered = |(entity, number): (&str, &str)| Some((entity.into(), number.parse().ok()?));
+    let is_admin: bool =
+        state.auth.caps(asker, "mon").is_some_and(|it| it.allow_anywhere(nacre_maps::Access::ALL));
+    let is_told =
+        |name: &str| is_admin || !name.starts_with("client.") || name.starts_with("client.unlock-");
     let first_issues =
         state.auth.first_issues.iter().map(|(entity, first)| (entity.to_string(), *first));
     Keys {
@@ -28,9 +32,7 @@ pub(super) fn status(state: &Service) -> Keys {
         is_ca_rotating,
         unrenewed: state.auth.entities.keys().filter(lacks_new).map(ToString::to_string).collect(),
         credentials: state.keys_in(CREDENTIALS).filter_map(numbered).collect(),
-        first_issues: first_issues
-            .filter(|(name, _)| !name.starts_with("client.") || name.starts_with("client.unlock-"))
-            .collect(),
+        first_issues: first_issues.filter(|(name, _)| is_told(name)).collect(),
         disks: disk_keys::list(state),
     }
 }

@@ -23,6 +23,7 @@ use nacre_runtime::tls::{ClusterCa, Credentials, Identity, MonAddress};
 use nacre_types::{EntityName, OsdId};
 use serde_json::json;
 use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -224,8 +225,8 @@ pub fn renew_host(context: &Context, args: &FolderArgs) -> Result<()> {
             .first_issues
             .get(&old.entity.to_string())
             .is_some_and(|first| old.issue_number() < *first);
-        ensure!(!is_revoked, "its credential was revoked: use `nacre join`");
-        // A gateway or a user other than root may have to read the file.
+        ensure!(!is_revoked, "its credential was revoked: use `nacre join` for a daemon");
+        // A gateway may read the file through its group.
         let (new, like) =
             (auth::issue(context, &first.entity.0, Default::default())?, file.metadata()?);
         anyhow::Ok(replace(file, new.to_toml().as_bytes(), Access::Like(&like))?)
@@ -264,9 +265,20 @@ pub fn renew_host(context: &Context, args: &FolderArgs) -> Result<()> {
     }
 
     // The host's mounts, mappings and gateways, and its own command line, use these.
+    let is_client =
+        |name: &String| name.starts_with("client.") && !name.starts_with("client.unlock-");
+    let knows_revocations: bool = keys.first_issues.keys().any(is_client);
+    let renew_client = |file: &Path| {
+        // Nothing can verify an old certificate any more, so its file must be above suspicion.
+        let (metadata, advice) = (file.metadata()?, "replace it with `nacre auth get`");
+        let is_own: bool = metadata.uid() == rustix::process::geteuid().as_raw();
+        ensure!(is_own && metadata.mode() & 0o022 == 0, "another user can change it: {advice}");
+        ensure!(knows_revocations, "the monitors do not say whether it was revoked: {advice}");
+        renew(file)
+    };
     let mut files: Vec<String> = Vec::new();
     for file in credential_files(context, Some(&own.fsid)) {
-        match is_old(&file).then(|| renew(&file)) {
+        match is_old(&file).then(|| renew_client(&file)) {
             Some(Ok(())) => files.push(file.display().to_string()),
             Some(Err(error)) => eprintln!("warning: {} is not renewed: {error:#}", file.display()),
             None => {}
