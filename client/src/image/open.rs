@@ -264,7 +264,7 @@ impl Image {
             let before = upheavals();
             if let Err(error) = self.refresh().await {
                 // A deposed owner can answer no notification any more, and must delay none.
-                if error.code == ErrorCode::Fenced {
+                if error.code == ErrorCode::Fenced && self.inner.lease.borrow().is_some() {
                     self.inner.watch.take();
                 }
                 return Err(error);

@@ -22,6 +22,9 @@ pub fn copy(context: &Context, from: &ImageSpec, to: &ImageSpec, deep: bool) -> 
         let (pool, mut options) = (to.pool(&cluster).await?, CopyOptions::default());
         (options.deep, options.open) = (deep, to_write("image cp"));
         let work = async |image: &Image| {
+            // An owner whose lease has ended must renew it before it writes, which changes the header.
+            let header = image.header_object();
+            let (silent, before) = header.versioned_lock_holders("owner").await?;
             if from.snapshot.is_none()
                 && let Some(owner) =
                     image.owners().await?.iter().find(|it| !it.lease_left.is_zero())
@@ -34,6 +37,16 @@ pub fn copy(context: &Context, from: &ImageSpec, to: &ImageSpec, deep: bool) -> 
             let show = |share| progress::set_fraction(&bar, share);
             image.copy_to(&pool, &to.image, options.clone(), &show).await?;
             bar.finish_and_clear();
+
+            if from.snapshot.is_none() && !silent.is_empty() {
+                let (_, after) = header.versioned_lock_holders("owner").await?;
+                if after != before {
+                    pool.remove_image(&to.image, &options.open, &|_| ()).await?;
+                    anyhow::bail!(
+                        "{from} came into use during the copy: take a snapshot, and copy that"
+                    );
+                }
+            }
             Ok(())
         };
         from.with(&cluster, to_read("image cp"), work).await
