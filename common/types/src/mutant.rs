@@ -54,9 +54,6 @@ mutants! {
     LeaseIgnored "lease-ignored" "a primary reads without a lease of its members",
     PriorLeaseIgnored "prior-lease-ignored" "a new primary does not wait out the old one's lease",
     LeaseForgottenAtRestart "lease-forgotten-at-restart" "an OSD forgets at a restart that it had granted leases",
-    BarrierIgnored "barrier-ignored" "an OSD takes a write from before the pool's lease barrier",
-    BarrierUnconfirmed "barrier-unconfirmed" "an owner writes past a lease barrier without renewing its lock",
-    MissedSnapshotIgnored "missed-snapshot-ignored" "an owner that returns writes without the snapshots that it has missed",
     // Peering.
     UpThruSkipped "up-thru-skipped" "a primary activates without up_thru in the map",
     PastIntervalForgotten "past-interval-forgotten" "an interval that took writes is not remembered",
@@ -381,6 +378,12 @@ mutants! {
     ScrubResumesPastError "scrub-resumes-past-error" "a scrub goes on after a restart from beyond an error that it has not reported",
     #[cfg(feature = "mutants")]
     ScrubPassUnrepeated "scrub-pass-unrepeated" "a chunk is compared although it was written while the members read it",
+    #[cfg(feature = "mutants")]
+    BarrierIgnored "barrier-ignored" "an OSD takes a write from before the pool's lease barrier",
+    #[cfg(feature = "mutants")]
+    BarrierUnconfirmed "barrier-unconfirmed" "an owner writes past a lease barrier without renewing its lock",
+    #[cfg(feature = "mutants")]
+    MissedSnapshotIgnored "missed-snapshot-ignored" "an owner that returns writes without the snapshots that it has missed",
 }
 
 /// Whether this is the bug that runs.
