@@ -66,9 +66,9 @@ fn the_ca_is_replaced_under_load_while_a_host_is_down() -> Result<()> {
     )?;
     let mut clients = Clients::start(&mut machines)?;
     clients.wait_progress()?;
-    machines.power_off("3")?;
     machines.types("1", "nacre auth get client.gone --cap 'mon=allow r' -o gone.nacre")?;
     machines.types("1", "nacre auth rotate client.gone; nacre auth rotate client.gone --finish")?;
+    machines.power_off("3")?;
     let daemon_keys = "grep -hA1 'BEGIN PRIVATE' h[12]/*/keyring.nacre | grep -v -e --";
     machines.types(
         "1",
