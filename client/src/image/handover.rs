@@ -100,10 +100,11 @@ impl Image {
         let mut others = self.replies(PROTECTION.into()).await?;
         others.retain(|(_, reply)| reply != AGREED);
         let Some((_, who)) = others.first() else { return Ok(()) };
-        let text = format!(
-            "image '{}' is open in {who}, which may be too old for protected snapshots: upgrade or close it",
-            self.name()
-        );
+        let advice = match who.ends_with("(no reply)") {
+            true => ": if it is dead, try again in 30 s",
+            false => ", which may be too old for protected snapshots: upgrade or close it",
+        };
+        let text = format!("image '{}' is open in {who}{advice}", self.name());
         Err(OpError::new(ErrorCode::Busy, text))
     }
 
