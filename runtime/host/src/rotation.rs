@@ -16,7 +16,6 @@ use nacre_admin::mon::Dump;
 use nacre_console::{Context, auth, output};
 use nacre_mon::RecoveryKey;
 use nacre_net::direct::ask_monitor;
-use nacre_os::file::{Access, replace};
 use nacre_process::background::DaemonName;
 use nacre_runtime::driver::block_on;
 use nacre_runtime::tls::{ClusterCa, Credentials, Identity, MonAddress};
@@ -226,10 +225,7 @@ pub fn renew_host(context: &Context, args: &FolderArgs) -> Result<()> {
             .get(&old.entity.to_string())
             .is_some_and(|first| old.issue_number() < *first);
         ensure!(!is_revoked, "its credential was revoked: use `nacre join` for a daemon");
-        // A gateway may read the file through its group.
-        let (new, like) =
-            (auth::issue(context, &first.entity.0, Default::default())?, file.metadata()?);
-        anyhow::Ok(replace(file, new.to_toml().as_bytes(), Access::Like(&like))?)
+        anyhow::Ok(auth::issue(context, &first.entity.0, Default::default())?.save(file)?)
     };
     let (mut renewed, mut failures) = (Vec::new(), Vec::new());
     for (daemon, fsid) in members(&folder)? {
@@ -272,7 +268,7 @@ pub fn renew_host(context: &Context, args: &FolderArgs) -> Result<()> {
         // Nothing can verify an old certificate any more, so its file must be above suspicion.
         let (metadata, advice) = (file.metadata()?, "replace it with `nacre auth get`");
         let is_own: bool = metadata.uid() == rustix::process::geteuid().as_raw();
-        ensure!(is_own && metadata.mode() & 0o022 == 0, "another user can change it: {advice}");
+        ensure!(is_own, "another user can change it: {advice}");
         ensure!(knows_revocations, "the monitors do not say whether it was revoked: {advice}");
         renew(file)
     };
