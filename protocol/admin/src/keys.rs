@@ -32,7 +32,8 @@ pub struct Keys {
     pub unrenewed: Vec<String>,
     /// The entities whose credentials are being replaced, with the first issue number that stays.
     pub credentials: BTreeMap<String, u64>,
-    /// The lowest valid issue numbers of daemons, and of the hosts of their disks.
+    /// The lowest valid issue numbers of daemons, and of the hosts of their disks. An administrator
+    /// also gets those of clients.
     pub first_issues: BTreeMap<String, u64>,
     pub disks: Vec<Disk>,
 }

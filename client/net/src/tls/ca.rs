@@ -8,8 +8,7 @@ use rcgen::{
 use std::time::Duration;
 use time::OffsetDateTime;
 
-/// The library's default is P-384. Its handshakes are several times slower, and a credential with it
-/// does not fit into a secret of libvirt.
+/// The library's default is P-384, with which a credential does not fit into a secret of libvirt.
 fn generate_key() -> Result<KeyPair, rcgen::Error> {
     KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
