@@ -8,7 +8,7 @@ use crate::objects::{listing, rights};
 use crate::operations::replica_reads::is_replica_read;
 use crate::pg::state::pipeline::{ClientOp, Stage};
 use crate::stages::Stopwatch;
-use nacre_maps::OsdMap;
+use nacre_maps::{Caps, OsdMap};
 use nacre_store::ObjectStore;
 use nacre_types::{
     ClientId, Epoch, Feature, Instant, Needs, ObjectId, Outbox, PgId, RequestId, mutant,
@@ -60,24 +60,19 @@ impl<S: ObjectStore> Osd<S> {
             code => code,
         };
         // Nothing is kept for somebody who may do nothing here.
-        match &self.core.auth {
-            None => {
-                let text = format!(
-                    "{} has not yet received the authmap from a monitor",
-                    self.core.config.id
-                );
-                return self.refuse_op(Asked::of(&from, packet), ErrorCode::TryAgain, text, out);
-            }
-            Some(auth) if !rights::has_any(auth, &from.entity) => {
-                let text = format!(
-                    "{} may not use objects: it has no osd caps; an administrator grants some with `nacre auth caps`",
-                    from.entity
-                );
-                let code = not_yet(ErrorCode::NotPermitted);
-                return self.refuse_op(Asked::of(&from, packet), code, text, out);
-            }
-            Some(_) => {}
-        }
+        let Some(auth) = &self.core.auth else {
+            let text =
+                format!("{} has not yet received the authmap from a monitor", self.core.config.id);
+            return self.refuse_op(Asked::of(&from, packet), ErrorCode::TryAgain, text, out);
+        };
+        let Some(caps) = rights::caps(auth, &from.entity) else {
+            let text = format!(
+                "{} may not use objects: it has no osd caps; an administrator grants some with `nacre auth caps`",
+                from.entity
+            );
+            let code = not_yet(ErrorCode::NotPermitted);
+            return self.refuse_op(Asked::of(&from, packet), code, text, out);
+        };
         if packet.epoch > self.core.maps.epoch()
             || matches!(self.core.phase, Phase::Starting | Phase::Booting)
         {
@@ -93,7 +88,7 @@ impl<S: ObjectStore> Osd<S> {
             self.core.stages.told(packet.request.client, times);
         }
         let (request, knows_limits) = (packet.request, packet.level.has(nacre_types::Feature::Qos));
-        match self.check_op(now, from, packet) {
+        match self.check_op(now, from, caps, packet) {
             Ok((id, op)) => self.with_pg(now, out, id, |pg, ctx| {
                 pg.admit(ctx, op);
                 if knows_limits {
@@ -119,9 +114,10 @@ impl<S: ObjectStore> Osd<S> {
     }
 
     fn check_op(
-        &mut self,
+        &self,
         now: Instant,
         from: Peer,
+        caps: &Caps,
         packet: &mut Packet,
     ) -> Result<(PgId, Box<ClientOp>), (ErrorCode, String)> {
         let weight = packet.weight();
@@ -153,17 +149,17 @@ impl<S: ObjectStore> Osd<S> {
                 call.check().map_err(|why| (ErrorCode::InvalidArgument, why.to_string()))?;
             }
         }
+        let write = is_mutation(&message.ops);
         let (id, object) = match (&message.object, &message.list) {
             (Some(name), None) => {
                 let object =
                     name.decode().map_err(|e| (ErrorCode::InvalidArgument, e.to_string()))?;
                 let mut kinds = message.ops.iter().filter_map(|op| op.kind.as_ref());
-                let is_legacy: bool = object.has_legacy_name();
-                if is_legacy && !kinds.all(ObjectOpKind::takes_legacy_name) {
+                if !kinds.all(ObjectOpKind::takes_legacy_name) && object.has_legacy_name() {
                     return Err((ErrorCode::InvalidArgument, NameError::Tag.to_string()));
                 }
                 // Release 0.1.0 could not decode the log entry.
-                if is_legacy && is_mutation(&message.ops) && !map.has(Feature::LegacyNameRemoval) {
+                if write && !map.has(Feature::LegacyNameRemoval) && object.has_legacy_name() {
                     let text =
                         "an object of this name can be removed only after `nacre upgrade finish`";
                     return Err((ErrorCode::InvalidArgument, text.into()));
@@ -205,7 +201,7 @@ impl<S: ObjectStore> Osd<S> {
             ));
         }
         let auth = self.core.auth.as_ref();
-        rights::check(auth, map, &from.entity, message, id.pool, &object.namespace)?;
+        rights::check(Some(caps), map, &from.entity, message, id.pool, &object.namespace)?;
         let refusal =
             map.pool(id.pool).and_then(|pool| pool.refuses_level(&from.entity, packet.level));
         let of_images = || super::first_clients::refusal(packet.level, &object, &message.ops);
@@ -231,7 +227,6 @@ impl<S: ObjectStore> Osd<S> {
         if pg.is_some_and(|pg| matches!(pg.state(), crate::pg::State::Removing)) {
             return Err((ErrorCode::TryAgain, format!("PG {id} is being recreated")));
         }
-        let write = is_mutation(&message.ops);
         let stopwatch = Stopwatch::start(message.measured, now);
         let op = Box::write(
             Box::new_uninit(),

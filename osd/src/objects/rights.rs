@@ -6,7 +6,7 @@
 use nacre_maps::{Access, AuthMap, Caps, OsdMap, Pool};
 use nacre_types::{ClientId, EntityName, Epoch, ObjectId, PoolId, mutant};
 use nacre_wire::ErrorCode;
-use nacre_wire::op::{Effect, ObjectOp, ObjectOpKind, OsdOp, Source};
+use nacre_wire::op::{Effect, ObjectOpKind, OsdOp, Source};
 
 /// What a request needs to be allowed.
 fn access(op: &OsdOp) -> Access {
@@ -22,14 +22,14 @@ fn access(op: &OsdOp) -> Access {
     needed
 }
 
-/// Whether an entity may do anything with objects at all.
-pub(crate) fn has_any(auth: &AuthMap, entity: &EntityName) -> bool {
-    auth.caps(entity, "osd").is_some_and(|caps| !caps.is_empty())
+/// An entity's osd caps, unless it may do nothing with objects.
+pub(crate) fn caps<'a>(auth: &'a AuthMap, entity: &EntityName) -> Option<&'a Caps> {
+    auth.caps(entity, "osd").filter(|caps| !caps.is_empty())
 }
 
-/// Whether an entity may carry out a request on an object of that pool and namespace.
+/// Whether an entity with these caps may carry out a request on an object of that pool and namespace.
 pub(crate) fn check(
-    auth: Option<&AuthMap>,
+    caps: Option<&Caps>,
     map: &OsdMap,
     entity: &EntityName,
     op: &OsdOp,
@@ -46,24 +46,19 @@ pub(crate) fn check(
         None => namespace,
     };
     // What is inherited is read where it lies.
-    let inherits = |op: &ObjectOp| match &op.kind {
-        Some(ObjectOpKind::Inherit(inherit)) => inherit.sources.clone(),
-        _ => Vec::new(),
-    };
+    let mut sources = op.ops.iter().flat_map(|op| match &op.kind {
+        Some(ObjectOpKind::Inherit(inherit)) => &inherit.sources[..],
+        _ => &[],
+    });
     let reads = Access { read: true, ..Access::default() };
-    let allowed = auth.is_some_and(|auth| {
-        let mut sources = op.ops.iter().flat_map(inherits);
+    let allowed = caps.is_some_and(|caps| {
         // A rollback would lead from the granted snapshot to another.
         let at_snapshot = |source: &Source| {
-            let names =
-                |caps: &Caps| caps.names_snapshot(&info.name, &source.namespace, source.snap);
-            source.rollbacks.is_empty() && auth.caps(entity, "osd").is_some_and(names)
+            source.rollbacks.is_empty()
+                && caps.names_snapshot(&info.name, &source.namespace, source.snap)
         };
-        auth.allow_object(entity, access(op), &info.name, namespace)
-            && sources.all(|source| {
-                auth.allow_object(entity, reads, &info.name, &source.namespace)
-                    || at_snapshot(&source)
-            })
+        caps.allow(access(op), &info.name, namespace)
+            && sources.all(|it| caps.allow(reads, &info.name, &it.namespace) || at_snapshot(it))
     });
     if allowed || mutant!(RightsUnchecked) {
         return Ok(());

@@ -280,7 +280,7 @@ impl Pg {
         let as_of = ctx.rights_as_of();
         if op.judged != as_of {
             rights::check(
-                ctx.auth,
+                ctx.auth.and_then(|auth| rights::caps(auth, entity)),
                 &ctx.map,
                 entity,
                 &op.message,

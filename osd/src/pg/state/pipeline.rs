@@ -114,6 +114,8 @@ pub struct Pipeline {
     ops: SequenceMap<Box<ClientOp>>,
     /// By head.
     objects: BTreeMap<Arc<ObjectId>, ObjectQueue>,
+    /// The empty list of the queue that was dropped last. The next queue takes it, and need not allocate.
+    spare_list: VecDeque<u64>,
     requests: BTreeMap<RequestId, u64>,
     /// Heads whose writes operations on other objects wait for.
     awaited: BTreeSet<ObjectId>,
@@ -197,7 +199,11 @@ impl Pipeline {
         self.next += 1;
         op.stage = Stage::Queued;
         self.requests.insert(op.request, id);
-        self.objects.entry(op.head()).or_default().waiting.push_back(id);
+        let new_queue = || ObjectQueue {
+            waiting: std::mem::take(&mut self.spare_list),
+            ..ObjectQueue::default()
+        };
+        self.objects.entry(op.head()).or_insert_with(new_queue).waiting.push_back(id);
         self.ops.insert(id, op);
     }
 
@@ -270,8 +276,10 @@ impl Pipeline {
 
     /// Nobody may need an object's queue any more.
     pub fn drop_idle(&mut self, head: &ObjectId) {
-        if self.queue(head).is_some_and(ObjectQueue::is_idle) {
-            self.objects.remove(head);
+        if self.queue(head).is_some_and(ObjectQueue::is_idle)
+            && let Some(queue) = self.objects.remove(head)
+        {
+            self.spare_list = queue.waiting;
         }
     }
 
