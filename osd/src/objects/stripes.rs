@@ -58,12 +58,10 @@ pub(crate) struct Shared<'a> {
 
 impl Sharers {
     pub fn load(store: &dyn ObjectStore, pool: PoolId, hash: u32) -> Result<Sharers, StoreError> {
-        let first = key_at(pool, position(hash));
-        let end = key_at(pool, position(hash) + 1);
-        let objects = store.list(&first, true, &end, usize::MAX >> 1)?;
-
+        // All are read before one fails, so that a rehearsal notes all rows that it misses.
         let with_map = |object| load(store, &object).map(|map| (object, map));
-        objects.into_iter().map(with_map).collect::<Result<_, _>>().map(Sharers)
+        let maps = Vec::from_iter(store.list_hash(pool, hash)?.into_iter().map(with_map));
+        maps.into_iter().collect::<Result<_, _>>().map(Sharers)
     }
 
     /// Each stripe once, however many objects use it.

@@ -237,6 +237,7 @@ impl<K: Kv> Store<K> {
         self.put_shards(&mut object);
         if std::mem::take(&mut object.dirty) {
             self.overlay.top().put(keys::onode(id), object.onode.as_ref().map(Onode::store));
+            self.listings.note(id, object.onode.is_some());
         }
         self.cache.put(id, object);
     }

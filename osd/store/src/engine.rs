@@ -6,6 +6,7 @@ use crate::index::onode::Onode;
 use crate::index::overlay::Layer;
 use crate::index::shard::{SHARD_BLOCKS, Shard};
 use crate::io::Purpose;
+use crate::object_store::scan_hash;
 use crate::packed::Algorithm;
 use crate::store::Store;
 use crate::write::locate;
@@ -16,7 +17,7 @@ use crate::{
 use bytes::Bytes;
 use nacre_types::buggify;
 use nacre_types::checksum::BLOCK_U64;
-use nacre_types::{Level, ObjectId, PgId, RangeSet};
+use nacre_types::{Level, ObjectId, PgId, PoolId, RangeSet};
 use nacre_wire::{Data, Transaction};
 use std::ops::Range;
 
@@ -264,6 +265,15 @@ impl<K: Kv> ObjectStore for Store<K> {
             },
         )?;
         bad.map_or(Ok(found), |what| Err(StoreError::Corrupt(what)))
+    }
+
+    fn list_hash(&self, pool: PoolId, hash: u32) -> Result<Vec<ObjectId>, StoreError> {
+        if let Some(objects) = self.listings.get(pool, hash) {
+            return Ok(objects);
+        }
+
+        // In a rehearsal, a scan that misses rows fails, so no partial listing is kept.
+        scan_hash(self, pool, hash).inspect(|objects| self.listings.keep(pool, hash, objects))
     }
 
     fn meta_get(&self, pg: PgId, key: &[u8]) -> Result<Option<Bytes>, StoreError> {

@@ -148,6 +148,7 @@ impl<K: Kv> Store<K> {
     pub(crate) fn trim_caches(&mut self) {
         if !self.overlay.rehearsal.is_relied_on {
             self.cache.evict();
+            self.listings.evict();
             self.references.evict();
         }
     }

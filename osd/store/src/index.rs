@@ -3,6 +3,7 @@
 
 pub(crate) mod cache;
 pub(crate) mod keys;
+pub(crate) mod listings;
 pub(crate) mod onode;
 pub(crate) mod overlay;
 pub(crate) mod references;

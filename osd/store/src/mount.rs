@@ -10,6 +10,7 @@ use crate::deferred::Deferred;
 use crate::discard::Discards;
 use crate::index::cache::Cache;
 use crate::index::keys;
+use crate::index::listings::Listings;
 use crate::index::overlay::Overlay;
 use crate::index::references::ReferenceCache;
 use crate::index::state::{self, Applied, Checkpointed, Identity};
@@ -72,6 +73,7 @@ impl<K: Kv> Store<K> {
             journal,
             overlay: Overlay::new(checkpointed.seq + 1),
             cache: Cache::new(config.cache_objects, config.cache_shards),
+            listings: Listings::default(),
             references: ReferenceCache::new(config.cache_references),
             allocator: Allocator::new(space.free, space.total),
             omap_usage: space.omaps,

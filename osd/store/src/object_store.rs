@@ -8,7 +8,7 @@
 use crate::packed::Algorithm;
 use crate::{DiskError, KvError};
 use bytes::Bytes;
-use nacre_types::{Level, ObjectId, PgId, RangeSet};
+use nacre_types::{Level, ObjectId, PgId, PoolId, RangeSet};
 use nacre_wire::transaction::Op;
 use nacre_wire::{Data, Transaction};
 use std::ops::Range;
@@ -225,6 +225,11 @@ pub trait ObjectStore {
         end: &[u8],
         entries_max: usize,
     ) -> Result<Vec<ObjectId>, StoreError>;
+    /// All heads and clones of one hash, in key order.
+    #[doc(hidden)]
+    fn list_hash(&self, pool: PoolId, hash: u32) -> Result<Vec<ObjectId>, StoreError> {
+        scan_hash(self, pool, hash)
+    }
 
     fn meta_get(&self, pg: PgId, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
     /// Visits the PG's metadata in `[first, end)` in key order until `visit` returns false; an
@@ -288,4 +293,14 @@ pub fn meta_of(op: &Op, pg: PgId) -> PgId {
         Op::IndexSet(_) | Op::IndexRemove(_) => OBJECT_INDEX,
         _ => pg,
     }
+}
+
+/// [`ObjectStore::list_hash`], read from the index.
+pub(crate) fn scan_hash(
+    store: &(impl ObjectStore + ?Sized),
+    pool: PoolId,
+    hash: u32,
+) -> Result<Vec<ObjectId>, StoreError> {
+    let first: u64 = (u64::from(pool.0) << 32) + u64::from(hash.reverse_bits());
+    store.list(&first.to_be_bytes(), true, &(first + 1).to_be_bytes(), usize::MAX)
 }

@@ -22,6 +22,7 @@ use crate::deferred::Deferred;
 use crate::discard::Discards;
 use crate::index::cache::Cache;
 use crate::index::keys;
+use crate::index::listings::Listings;
 use crate::index::overlay::Overlay;
 use crate::index::references::ReferenceCache;
 use crate::index::state::{self, Applied, Checkpointed};
@@ -168,6 +169,7 @@ pub struct Store<K> {
     pub(crate) journal: Journal,
     pub(crate) overlay: Overlay,
     pub(crate) cache: Cache,
+    pub(crate) listings: Listings,
     pub(crate) references: ReferenceCache,
     pub(crate) allocator: Allocator,
     pub(crate) omap_usage: OmapUsage,

@@ -279,6 +279,10 @@ impl Host {
         let store = self.store.as_mut().unwrap();
         let ids = store.list(&[], true, &[0xff; 4], usize::MAX).unwrap();
         assert_eq!(ids, expected.objects.keys().cloned().collect::<Vec<_>>(), "objects");
+        for ObjectId { pool, hash, .. } in (0..16).map(object) {
+            let of_hash = ids.iter().filter(|id| (id.pool, id.hash) == (pool, hash)).cloned();
+            assert_eq!(store.list_hash(pool, hash).unwrap(), Vec::from_iter(of_hash), "a listing");
+        }
         for (id, object) in &expected.objects {
             let store = self.store.as_mut().unwrap();
             assert_eq!(store.stat(id).unwrap().unwrap().size, object.data.len() as u64, "{id}");
