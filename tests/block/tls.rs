@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, Result};
 use nacre_tests::cluster::{Cluster, fails, says, wait_for};
+use nacre_tests::daemon::free_port;
 use nacre_tests::node::Process;
 use nacre_tests::page::{blocks, section};
 use nacre_tests::sample::noise;
@@ -114,4 +115,75 @@ fn only_clients_with_a_certificate_of_the_ca_reach_an_image() -> Result<()> {
     logged("new connections are refused")?;
     replace_ca("mv good pki/ca-cert.pem", true)?;
     replace_ca(REVOKE_CA, false)
+}
+
+/// Two clients share a process and an address. The image is taken from the first, and the second writes.
+const TAKE_OVER: &str = r#"
+import nbd, subprocess, sys
+nacre, port, export = sys.argv[1:]
+
+def writes(certificates, byte):
+    client = nbd.NBD()
+    client.set_uri_allow_local_file(True)
+    client.connect_uri(f"nbds://127.0.0.1:{port}/{export}?tls-certificates={certificates}")
+    try:
+        client.pwrite(bytes([byte]) * 512, 0)
+    except nbd.Error:
+        return None
+    return client
+
+first = writes("pki", 1)
+assert first
+subprocess.run([nacre, "image", "take-over", "rbd/db", "--yes"], check=True)
+second = writes("second", 2)
+assert second, "another certificate is refused"
+assert not writes("pki", 3), "the fenced certificate has written"
+assert not writes("renewed", 4), "the fenced subject has written"
+assert second.pread(512, 0) == bytes([2]) * 512
+assert b"CN=first" in subprocess.check_output([nacre, "image", "info", "rbd/db"])
+second.shutdown()
+"#;
+
+#[test]
+fn a_fence_follows_the_certificate_and_an_export_name_the_image() -> Result<()> {
+    if !["openssl", "nbdinfo"].into_iter().all(installed) {
+        return Ok(());
+    }
+    let cluster = Cluster::up(&["--mons", "1", "--osds", "1", "--size", "1G"])?;
+    cluster.line("config set global mon_allow_pool_size_one true")?;
+    cluster.line("pool create rbd --size 1 --pg-num 4")?;
+    cluster.line("image create rbd/db --size 8M")?;
+
+    let steps = blocks(section(PAGE, "NBD over TCP"), "sh");
+    let more = "leaf client -subj /CN=second; cp -r pki second
+        leaf client -subj /CN=first; cp -r pki renewed; leaf client -subj /CN=first";
+    run(Command::new("bash")
+        .args(["-euc", &format!("{}{more}", steps[0])])
+        .current_dir(cluster.path("")))?;
+
+    let port = free_port()?.to_string();
+    let line = steps[1].replace("10809", &port).replace('\\', "") + " --fence-by-certificate";
+    let mut serve = cluster.command(&Vec::from_iter(line.split_whitespace().skip(1)));
+    let _server = Process::start(serve.env("NACRE_REACTORS", "3"), &cluster.path("log"))?;
+    let inspect = |export: &str| {
+        let mut command = Command::new("nbdinfo");
+        command.arg(format!("nbds://127.0.0.1:{port}/{export}?tls-certificates=second"));
+        command.current_dir(cluster.path(""));
+        command
+    };
+    let info = cluster.json(&["image", "info", "rbd/db"])?;
+    let export = format!("id={}/rbd/db", info["id"].as_str().context("no ID")?);
+    wait_for("the gateway", TIMEOUT, || run(&mut inspect(&export)).map(|_| true))?;
+
+    let nacre = cluster.command(&[]);
+    let mut python = Command::new("/usr/bin/python3");
+    python.args(["-c", TAKE_OVER]).arg(nacre.get_program()).args([&port, &export]);
+    python.env("NACRE_CLUSTER", cluster.dir().join("admin.nacre"));
+    run(python.current_dir(cluster.path("")))?;
+
+    wait_for("the rename", TIMEOUT, || cluster.line("image rename rbd/db rbd/old").map(|_| true))?;
+    cluster.line("image create rbd/db --size 8M")?;
+    run(&mut inspect("rbd/db"))?;
+    fails(&mut inspect(&export))?;
+    run(&mut inspect(&export.replace("/db", "/old"))).map(drop)
 }

@@ -25,6 +25,17 @@ pub trait Exports {
         self.lookup(name)
     }
 
+    /// The same for a client that has shown this certificate, in DER, and proven that it has the key.
+    #[doc(hidden)]
+    fn lookup_for_certified<'a>(
+        &'a self,
+        name: &'a str,
+        peer: &'a Peer,
+        _certificate: &'a [u8],
+    ) -> ExportFuture<'a, Result<Rc<dyn Export>, ExportError>> {
+        self.lookup_for(name, peer)
+    }
+
     /// The name that all aliases of an export share. It selects the export's reactor.
     fn canonical_name(&self, name: &str) -> String {
         name.to_owned()

@@ -207,9 +207,10 @@ impl Server {
                 accepted = tls::accept(&context, stream, acceptor) => accepted,
             };
             if let Ok(Some((stream, flags))) = accepted.map_err(|error| error.log(&context.peer)) {
-                server
-                    .run_session(SessionContext { tls_flags: Some(flags), ..context }, stream)
-                    .await;
+                let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+                let certificate: Option<Arc<[u8]>> = chain.first().map(|own| own[..].into());
+                let context = SessionContext { tls_flags: Some(flags), certificate, ..context };
+                server.run_session(context, stream).await;
             }
         });
     }
@@ -251,6 +252,7 @@ impl Server {
             origin,
             reactor: None,
             tls_flags: None,
+            certificate: None,
         };
         let counted = CountedConnection(Arc::clone(&shared.counters));
         self.spawn(async move {

@@ -43,6 +43,8 @@ pub(crate) struct SessionContext {
     pub(crate) reactor: Option<(Placement, usize)>,
     /// What the client said before it started TLS, if it has.
     pub(crate) tls_flags: Option<ClientFlags>,
+    /// The client's own certificate, in DER.
+    pub(crate) certificate: Option<Arc<[u8]>>,
 }
 
 impl SessionContext {

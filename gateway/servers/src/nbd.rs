@@ -36,12 +36,17 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 const COMMAND: &str = "nbd serve";
+/// Begins an export name of the form `id=ID/POOL/IMAGE`. No pool's name contains `=`.
+const ID_PREFIX: &str = "id=";
+/// An image's record of writers has room for about 100 clients, with subjects of a usual length.
+const SUBJECT_BYTES_MAX: usize = 512;
+
 #[derive(Subcommand)]
 pub enum NbdCommand {
     /// Run an NBD gateway in the foreground.
     ///
     /// Exports every image and snapshot that the credential can access, as POOL/IMAGE or
-    /// POOL/IMAGE@SNAP.
+    /// POOL/IMAGE@SNAP. The name id=ID/POOL/IMAGE refuses any image but the one with that ID.
     Serve(ServeArgs),
 }
 
@@ -61,6 +66,10 @@ pub struct ServeArgs {
     listen: Vec<SocketAddr>,
     #[command(flatten)]
     tls: tls::TlsArgs,
+    /// Tell writers apart, and fence them, by the subjects of their certificates instead of their
+    /// addresses. Each client then needs a subject of its own.
+    #[arg(long, requires = "tls_cert")]
+    fence_by_certificate: bool,
     /// Suppress the warning about a --listen address other than loopback.
     #[arg(long)]
     unencrypted: bool,
@@ -88,6 +97,7 @@ impl NbdCommand {
             timeout: context.timeout,
             default: args.default,
             ownership: if args.shared { Ownership::Shared } else { Ownership::Alone },
+            fences_by_certificate: args.fence_by_certificate,
         };
         let others = (1..reactors::count()?).map(|number| settings.clone().spawn(number));
         let (reactors, others): (Vec<Reactor>, Vec<Local<Images>>) =
@@ -167,6 +177,7 @@ struct Settings {
     timeout: Duration,
     default: Option<ImageSpec>,
     ownership: Ownership,
+    fences_by_certificate: bool,
 }
 
 impl Settings {
@@ -177,6 +188,7 @@ impl Settings {
             cluster: connection.cluster(),
             connection: Cell::new(Some(connection)),
             default: self.default,
+            fences_by_certificate: self.fences_by_certificate,
             open: RefCell::default(),
             connections: Connections::new(self.ownership),
             writers: Writers::new(self.credentials, self.timeout, COMMAND, None),
@@ -196,6 +208,7 @@ struct Images {
     connection: Cell<Option<Connection>>,
     cluster: Cluster,
     default: Option<ImageSpec>,
+    fences_by_certificate: bool,
     open: RefCell<HashMap<String, Weak<ServedImage>>>,
     connections: Rc<Connections>,
     writers: Rc<Writers>,
@@ -206,6 +219,33 @@ impl Images {
         if let Some(connection) = self.connection.take() {
             connection.shutdown().await;
         }
+    }
+
+    /// Opens an export for one connection. `subject` is that of a certificate which identifies the client.
+    async fn connect(
+        &self,
+        name: &str,
+        peer: &Peer,
+        subject: Option<String>,
+    ) -> Result<Rc<dyn Export>, ExportError> {
+        let (wanted_id, by_name) = split_id(name);
+        let found = async { tokio::join!(self.find(by_name), Client::of_peer(peer)) };
+        // The handshake must end by itself, also where the open image will wait for ever.
+        let limit = self.cluster.timeout().unwrap_or(Duration::from_secs(30));
+        let Ok((image, client)) = tokio::time::timeout(limit, found).await else {
+            return Err(ExportError::Unavailable(format!(
+                "'{name}' did not open within {limit:?}"
+            )));
+        };
+
+        let image: Rc<ServedImage> = image?;
+        if let Some(id) = wanted_id.filter(|id| !image.has_id(id)) {
+            return Err(ExportError::NotFound(format!(
+                "{by_name} is not the image with the ID {id}, which may have been renamed or removed"
+            )));
+        }
+        let client: Client = subject.into_iter().fold(client, Client::with_subject);
+        Ok(self.connections.connect(image, client))
     }
 
     async fn find(&self, name: &str) -> Result<Rc<ServedImage>, ExportError> {
@@ -280,32 +320,54 @@ impl Exports for Images {
         name: &'a str,
         peer: &'a Peer,
     ) -> ExportFuture<'a, Result<Rc<dyn Export>, ExportError>> {
+        Box::pin(self.connect(name, peer, None))
+    }
+
+    fn lookup_for_certified<'a>(
+        &'a self,
+        name: &'a str,
+        peer: &'a Peer,
+        certificate: &'a [u8],
+    ) -> ExportFuture<'a, Result<Rc<dyn Export>, ExportError>> {
         Box::pin(async move {
-            let connect = async {
-                let (image, client) = tokio::join!(self.find(name), Client::of_peer(peer));
-                Ok(self.connections.connect(image?, client))
-            };
-            // The handshake must end by itself, also where the open image will wait for ever.
-            let limit = self.cluster.timeout().unwrap_or(Duration::from_secs(30));
-            match tokio::time::timeout(limit, connect).await {
-                Ok(found) => found,
-                Err(_) => {
-                    Err(ExportError::Unavailable(format!("'{name}' did not open within {limit:?}")))
-                }
-            }
+            let subject = self.fences_by_certificate.then(|| subject_of(certificate));
+            self.connect(name, peer, subject.transpose()?).await
         })
     }
 
     fn canonical_name(&self, name: &str) -> String {
-        match (name, &self.default) {
+        match (split_id(name).1, &self.default) {
             ("", Some(default)) => default.to_string(),
-            _ => name.to_owned(),
+            (name, _) => name.to_owned(),
         }
     }
 
     fn list(&self) -> ExportFuture<'_, Result<Vec<ExportInfo>, ExportError>> {
         Box::pin(async move { self.all().await.map_err(export_error) })
     }
+}
+
+/// The image ID that an export name demands, if any, and the rest of the name.
+fn split_id(name: &str) -> (Option<&str>, &str) {
+    match name.strip_prefix(ID_PREFIX).and_then(|rest| rest.split_once('/')) {
+        Some((id, rest)) => (Some(id), rest),
+        None => (None, name),
+    }
+}
+
+/// The subject stays the same when a certificate is renewed, unlike its key and its serial number.
+fn subject_of(certificate: &[u8]) -> Result<String, ExportError> {
+    // `Display` would give all subjects that are not UTF-8 the same text.
+    let registry = x509_parser::objects::oid_registry();
+    let parsed = x509_parser::parse_x509_certificate(certificate).ok();
+    let subject: Option<String> =
+        parsed.and_then(|(_, parsed)| parsed.subject().to_string_with_registry(registry).ok());
+    subject.filter(|subject| (1..=SUBJECT_BYTES_MAX).contains(&subject.len())).ok_or_else(|| {
+        ExportError::Denied(format!(
+            "this gateway knows clients by their certificates' subjects: use a certificate whose \
+             subject has 1 to {SUBJECT_BYTES_MAX} bytes of UTF-8"
+        ))
+    })
 }
 
 fn export_error(error: OpError) -> ExportError {

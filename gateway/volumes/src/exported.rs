@@ -34,7 +34,8 @@ impl Connections {
     }
 
     fn writer(&self, reader: &Rc<ServedImage>, client: &Client) -> Rc<ServedImage> {
-        let key = format!("{} {} {}", reader.spec(), reader.image().id(), client.key());
+        let who = (client.key(), &client.subject);
+        let key = format!("{} {} {who:?}", reader.spec(), reader.image().id());
         let mut writers = self.writers.borrow_mut();
         writers.retain(|_, writer| writer.strong_count() > 0);
         if let Some(writer) = writers.get(&key).and_then(Weak::upgrade)

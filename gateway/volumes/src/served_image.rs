@@ -282,6 +282,12 @@ impl ServedImage {
         self.image.borrow().clone()
     }
 
+    /// Whether this is the image with that ID.
+    #[doc(hidden)]
+    pub fn has_id(&self, id: &str) -> bool {
+        self.image().id() == id
+    }
+
     fn is_owned(&self) -> bool {
         self.open.borrow().as_ref().is_some_and(|open| open.connection.is_some())
     }

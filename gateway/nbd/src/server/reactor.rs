@@ -78,8 +78,17 @@ impl Reactors {
     ) -> oneshot::Receiver<Moving<S>> {
         let number = moved.as_ref().map_or(0, Moved::reactor);
         let reactor = Some((self.placement.clone(), number));
-        let SessionContext { config, budget, counters, stop, peer, origin, tls_flags, .. } =
-            context.clone();
+        let SessionContext {
+            config,
+            budget,
+            counters,
+            stop,
+            peer,
+            origin,
+            tls_flags,
+            certificate,
+            ..
+        } = context.clone();
         let (sender, result) = oneshot::channel();
         let job = move |exports: Rc<dyn Exports>| {
             let context = SessionContext {
@@ -92,6 +101,7 @@ impl Reactors {
                 origin,
                 reactor,
                 tls_flags,
+                certificate,
             };
             let served = async move {
                 let mut socket = S::register(socket)?;

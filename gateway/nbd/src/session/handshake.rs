@@ -397,8 +397,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Handshake<'a, S> {
         if let Some((_, export)) = self.last.as_ref().filter(|(last, _)| last == name) {
             return Ok(Rc::clone(export));
         }
-        let context = self.context;
-        let export = self.untimed(context.exports.lookup_for(name, &context.origin)).await?;
+        let SessionContext { exports, origin, certificate, .. } = self.context;
+        let lookup = match certificate {
+            Some(certificate) => exports.lookup_for_certified(name, origin, certificate),
+            None => exports.lookup_for(name, origin),
+        };
+        let export = self.untimed(lookup).await?;
         self.last = Some((name.to_owned(), Rc::clone(&export)));
         Ok(export)
     }

@@ -1,7 +1,8 @@
 //! Who is behind a connection, and whether a later one may come from the same client.
 //!
-//! NBD has no identity, so this goes by the process and the address. In doubt, two connections are
-//! one client: a fence that refuses a new client costs a command, and one that misses costs data.
+//! NBD has no identity, so this goes by the process and the address, unless each client has a TLS
+//! certificate of its own. In doubt, two connections are one client: a fence that refuses a new client
+//! costs a command, and one that misses costs data.
 
 use super::process::{self, Process};
 use nacre_gateway::Ending;
@@ -50,6 +51,10 @@ pub struct Client {
     pub(super) is_server: bool,
     /// The gateway's process.
     pub(super) gateway: String,
+    /// The subject of its certificate, if no other client has that. Release 0.3.0 drops this when it
+    /// stores the record, and the address then counts again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) subject: Option<String>,
 }
 
 /// Which connections are taken for this client's.
@@ -83,6 +88,12 @@ impl Client {
         }
     }
 
+    /// The same client, known by a certificate that is its alone.
+    #[doc(hidden)]
+    pub fn with_subject(self, subject: String) -> Client {
+        Client { subject: Some(subject), ..self }
+    }
+
     /// The devices of a machine's node daemon.
     pub(crate) fn of_node(machine: &str) -> Client {
         Client { program: "nacre node serve".into(), ..Client::at(machine.into()) }
@@ -98,6 +109,7 @@ impl Client {
             scope: Scope::Address,
             is_server: false,
             gateway: current(),
+            subject: None,
         }
     }
 
@@ -138,9 +150,11 @@ impl Client {
 
     /// Whether `new` may be this client again.
     pub(super) fn may_be(&self, new: &Client) -> bool {
-        // A container can get another host name at each start.
-        let is_same_host = self.host == new.host || boot(&self.gateway) == boot(&new.gateway);
-        let is_same_address = self.address == new.address && is_same_host;
+        if self.are_both_certified(new) {
+            return self.subject == new.subject;
+        }
+
+        let is_same_address = self.is_same_address(new);
         match self.is_same_process(new) {
             Some(true) if self.scope == Scope::Qemu || self.is_relay() => true,
             Some(true) => is_same_address || is_over(&self.gateway),
@@ -149,9 +163,24 @@ impl Client {
         }
     }
 
+    fn is_same_address(&self, new: &Client) -> bool {
+        // A container can get another host name at each start.
+        let is_same_host = self.host == new.host || boot(&self.gateway) == boot(&new.gateway);
+        self.address == new.address && is_same_host
+    }
+
+    fn are_both_certified(&self, new: &Client) -> bool {
+        self.subject.is_some() && new.subject.is_some()
+    }
+
     /// Whether this client's cache cannot have lasted until `new`, because it was in the memory of a
     /// kernel other than the one that `new` connects to. Any other program may be a tunnel.
     pub(super) fn is_lost_in_reboot_before(&self, new: &Client) -> bool {
+        // A certificate is also recognized on other hosts, whose kernels say nothing about this one.
+        if self.are_both_certified(new) && self.host != new.host {
+            return false;
+        }
+
         (self.scope == Scope::Qemu || self.program == "nbd-client") && self.has_other_boot_than(new)
     }
 
@@ -163,9 +192,14 @@ impl Client {
         self.is_server || RELAYS.contains(&self.program.as_str())
     }
 
-    /// Returns whether `new` runs in another process, and if so narrows this client to its own.
+    /// Returns whether `new` runs elsewhere. If it is another process, narrows this client to its own.
     /// A relay that still runs keeps its whole address: its client can come back through another.
     pub(super) fn tell_from(&mut self, new: &Client) -> bool {
+        // Two hosts may share a certificate by mistake, and one must then fence the other.
+        if self.are_both_certified(new) && !self.is_same_address(new) {
+            return true;
+        }
+
         let differs = self.is_same_process(new) == Some(false);
         let is_relaying =
             self.is_relay() && !self.has_other_boot_than(new) && !is_over(&self.process);
@@ -207,6 +241,9 @@ impl fmt::Display for Client {
         f.write_str(if self.program.is_empty() { "a client" } else { &self.program })?;
         if let Some(pid) = self.process.split('/').nth(2) {
             write!(f, " (process {pid})")?;
+        }
+        if let Some(subject) = &self.subject {
+            write!(f, " with the certificate {subject:?}")?;
         }
         write!(f, " at {}", self.address)?;
         if self.host.is_empty() { Ok(()) } else { write!(f, " on {}", self.host) }

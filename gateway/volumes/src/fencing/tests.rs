@@ -100,6 +100,46 @@ fn a_client_that_may_return_in_another_process_is_fenced_by_its_address() {
 }
 
 #[test]
+fn a_certificate_is_fenced_at_any_address_and_no_other_is() {
+    let certified = |subject: &str, address| through("a", address).with_subject(subject.into());
+    let mut image = Header::default();
+    image.write(&certified("CN=old", "10.0.0.5"), Alone);
+    image.write(&certified("CN=new", "10.0.0.5"), Alone);
+
+    assert!(!image.may_write(&certified("CN=old", "10.0.0.6")));
+    assert!(image.may_write(&certified("CN=new", "10.0.0.5")));
+    assert!(!image.may_write(&through("b", "10.0.0.5")), "another gateway goes by the address");
+}
+
+#[test]
+fn of_two_hosts_that_share_a_certificate_the_second_fences_the_first() {
+    let certified = |address| through("a", address).with_subject("CN=both".into());
+    let mut image = Header::default();
+    image.write(&certified("10.0.0.5"), Alone);
+    image.write(&certified("10.0.0.5"), Alone);
+    image.write(&certified("10.0.0.6"), Alone);
+    assert!(!image.may_write(&certified("10.0.0.5")));
+
+    let on_loopback = |host: &str| {
+        Client { host: host.into(), ..through(host, "127.0.0.1:10809") }
+            .with_subject("CN=both".into())
+    };
+    let mut image = Header::default();
+    image.write(&on_loopback("a"), Alone);
+    image.write(&on_loopback("b"), Alone);
+    assert!(!image.may_write(&on_loopback("a")));
+}
+
+#[test]
+fn a_local_qemu_with_a_certificate_stays_fenced_on_the_gateway_of_another_host() {
+    let vm = local("a", "127.0.0.1:10809", "qemu-system-x86_64", 10).with_subject("CN=a".into());
+    let mut image = Header::default();
+    image.write(&vm, Alone);
+    image.count_owner(Alone);
+    assert!(!image.may_write(&through("b", "10.0.0.5").with_subject("CN=a".into())));
+}
+
+#[test]
 fn a_program_does_not_fail_over_from_a_dead_gateway_after_a_takeover() {
     let old = local("a", "/a", "nbdcopy", 10);
     let elsewhere = local("a", "/b", "nbdcopy", 10);
