@@ -6,6 +6,8 @@
 //!
 //! This crate is internal: its items can change in any release.
 
+#[doc(hidden)]
+pub mod boot;
 pub mod csi;
 mod gateways;
 pub mod mount;

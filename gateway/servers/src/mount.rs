@@ -7,7 +7,7 @@
 
 mod subvolumes;
 
-use crate::gateways;
+use crate::{boot, gateways};
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use futures_util::future::{FutureExt as _, maybe_done};
@@ -36,6 +36,7 @@ use tokio::task::{spawn_blocking, spawn_local};
 
 /// What the process in the background says once the file system is there.
 const MOUNTED: &str = "mounted";
+const RETRY_PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Args, Clone)]
 #[command(args_override_self = true)]
@@ -86,6 +87,10 @@ pub struct MountArgs {
     /// Refuse to execute programs from this mount.
     #[arg(long)]
     noexec: bool,
+    /// Do not mount, but wait without a time limit until that is possible. At boot, users can log in
+    /// meanwhile.
+    #[arg(long, conflicts_with = "all_subvolumes")]
+    wait_only: bool,
     /// Stay in the foreground until the file system is unmounted, logging to stderr.
     #[arg(long)]
     foreground: bool,
@@ -128,7 +133,55 @@ impl MountArgs {
         if self.all_subvolumes {
             return subvolumes::mount(&self, context);
         }
+
+        if self.wait_only {
+            return self.wait(context);
+        }
         if self.foreground { self.serve(context) } else { self.start(None) }
+    }
+
+    /// Returns once a mount would succeed, or fails if waiting would not help.
+    fn wait(self, context: &Context) -> anyhow::Result<()> {
+        boot::allow_logins_soon();
+        let target: FsTarget = self.target(context)?;
+        block_on(async move {
+            let mut last_reason: String = String::new();
+            loop {
+                let reason: String = match self.try_root(&target).await {
+                    Err(error) if boot::is_cluster_away(&error) => format!("{error:#}"),
+                    tried => return tried,
+                };
+                if reason != last_reason {
+                    eprintln!("waiting for {}: {reason}", target.file_system);
+                    last_reason = reason;
+                }
+                tokio::time::sleep(RETRY_PERIOD).await;
+            }
+        })?
+    }
+
+    /// Opens the directory that would be mounted, in a session of its own.
+    async fn try_root(&self, target: &FsTarget) -> anyhow::Result<()> {
+        let session: FsSession = target.attach().await?;
+        session.files.set_snap_dir_name(&self.snapdirname);
+        let root = tokio::time::timeout(target.timeout, self.open_root(&session.files)).await;
+
+        // A session that is left open would be reported as a client that lost writes.
+        let _ = tokio::time::timeout(target.timeout, session.files.unmount()).await;
+        session.connection.shutdown().await;
+        root.context("the directory of --path does not open")?.map(drop)
+    }
+
+    fn target(&self, context: &Context) -> anyhow::Result<FsTarget> {
+        Ok(FsTarget {
+            credentials: context.credentials()?,
+            timeout: context.timeout,
+            file_system: self.name.clone(),
+            subvolume: self.subvolume.clone(),
+            place: format!("{}:{}", host_name(), self.dir.display()),
+            dirsync: self.dirsync,
+            write_behind: self.write_behind,
+        })
     }
 
     /// Starts this very command in the background and waits until it has mounted.
@@ -157,16 +210,7 @@ impl MountArgs {
 
     fn serve(self, context: &Context) -> anyhow::Result<()> {
         log::start();
-        let (credentials, timeout) = (context.credentials()?, context.timeout);
-        let target = FsTarget {
-            credentials,
-            timeout,
-            file_system: self.name.clone(),
-            subvolume: self.subvolume.clone(),
-            place: format!("{}:{}", host_name(), self.dir.display()),
-            dirsync: self.dirsync,
-            write_behind: self.write_behind,
-        };
+        let (target, timeout) = (self.target(context)?, context.timeout);
         // The working directory is left below, and may then be removed.
         let shown = std::path::absolute(&self.dir)?;
         let dir = self.dir.canonicalize().unwrap_or_else(|_| shown.clone());

@@ -43,7 +43,7 @@ pub fn refusal(error: OpError) -> Refusal {
         ErrorCode::OutOfRange | ErrorCode::TooLarge => Kind::OutOfRange,
         ErrorCode::NoSpace | ErrorCode::QuotaExceeded => Kind::Full,
         ErrorCode::NotSupported => Kind::Unsupported,
-        ErrorCode::TimedOut | ErrorCode::TryAgain => Kind::Unavailable,
+        ErrorCode::TimedOut | ErrorCode::TryAgain | ErrorCode::NoQuorum => Kind::Unavailable,
         _ => Kind::Internal,
     };
     Refusal::new(kind, error.message)

@@ -11,6 +11,7 @@ use clap::Args;
 use nacre_console::times;
 use nacre_node::control::{Ask, ask};
 use nacre_node::{Device, Kind, Refusal};
+use nacre_servers::boot;
 use nacre_servers::node::Place;
 use nacre_volumes::image_spec::ImageSpec;
 use std::path::{Path, PathBuf};
@@ -40,6 +41,10 @@ pub struct MapAllArgs {
     #[arg(long, value_name = "DURATION", default_value = "5m")]
     #[arg(value_parser = times::seconds_in(0..=u32::MAX.into(), Some(times::SECONDS)))]
     wait: u64,
+    /// Wait without a time limit while the monitors or an image's OSDs do not reply, and start
+    /// --wait afterwards. At boot, users can log in meanwhile.
+    #[arg(long)]
+    wait_for_cluster: bool,
 }
 
 struct Entry {
@@ -84,7 +89,7 @@ fn is_transient(error: &anyhow::Error) -> bool {
         return error.code != nacre_client::ErrorCode::NotPermitted;
     }
     match error.downcast_ref::<Refusal>() {
-        // `Internal` includes monitors without a quorum.
+        // Under a daemon of 0.3.0, `Internal` includes monitors without a quorum.
         Some(refusal) => matches!(refusal.kind, Kind::Unavailable | Kind::InUse | Kind::Internal),
         // The daemon was restarted.
         None => error
@@ -93,16 +98,32 @@ fn is_transient(error: &anyhow::Error) -> bool {
     }
 }
 
+fn is_cluster_away(error: &anyhow::Error) -> bool {
+    let is_unavailable = |refusal: &Refusal| refusal.kind == Kind::Unavailable;
+    boot::is_cluster_away(error) || error.downcast_ref().is_some_and(is_unavailable)
+}
+
 pub fn map_all(context: &Context, args: &MapAllArgs) -> anyhow::Result<()> {
-    let deadline = Instant::now() + Duration::from_secs(args.wait);
+    if args.wait_for_cluster {
+        boot::allow_logins_soon();
+    }
+
+    let wait: Duration = Duration::from_secs(args.wait);
+    let mut deadline: Instant = Instant::now() + wait;
     let (mut devices, mut failures): (Vec<Device>, Vec<String>) = Default::default();
     let mut pending = read_list(&args.list.file, &mut failures)?;
     let mut is_retry = false;
     while !pending.is_empty() {
         pending.retain(|Entry { image, read_only, shared }| {
-            match attach(context, &args.list.node, image, *read_only, *shared) {
+            let attached = attach(context, &args.list.node, image, *read_only, *shared);
+            let is_away = args.wait_for_cluster && attached.as_ref().is_err_and(is_cluster_away);
+            if is_away {
+                deadline = Instant::now() + wait;
+            }
+
+            match attached {
                 Ok(device) => devices.push(device),
-                Err(error) if is_transient(&error) && Instant::now() < deadline => {
+                Err(error) if is_away || is_transient(&error) && Instant::now() < deadline => {
                     if !is_retry {
                         eprintln!("waiting for {image}: {}", output::harmless(&error.to_string()));
                     }

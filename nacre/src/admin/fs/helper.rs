@@ -84,6 +84,7 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             None if option == "dirsync" => after.push("--dirsync"),
             None if option == "write_behind" => after.push("--write-behind"),
             None if option == "no_metadata_cache" => after.push("--no-metadata-cache"),
+            None if option == "wait_only" => after.push("--wait-only"),
             None if option == "noexec" => after.push("--noexec"),
             None if option == "nosuid" => after.push("--nosuid"),
             None if option == "nodev" => after.push("--nodev"),
@@ -94,7 +95,7 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             _ => bail!(
                 "'{option}' is not a Nacre mount option: the options are credential=FILE, \
                  subvolume=NAME, path=/SUB/DIR, log=FILE, timeout=SECONDS, ro, noexec, dirsync, \
-                 snapdirname=NAME, write_behind, no_metadata_cache and suid_dev"
+                 snapdirname=NAME, write_behind, no_metadata_cache, suid_dev and wait_only"
             ),
         }
     }
@@ -133,6 +134,8 @@ mod tests {
         assert_eq!(said("files /mnt -o suid_dev").unwrap(), "fs mount files /mnt --suid-dev");
         let behind = said("files /mnt -o write_behind").unwrap();
         assert_eq!(behind, "fs mount files /mnt --write-behind");
+        let waiting = said("files /mnt -o wait_only").unwrap();
+        assert_eq!(waiting, "fs mount files /mnt --wait-only");
         let part = said("files /mnt -o subvolume=web,path=/a/b").unwrap();
         assert_eq!(part, "fs mount files /mnt --subvolume web --path /a/b");
         assert_eq!(said("files /mnt -f"), None);
