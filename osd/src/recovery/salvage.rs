@@ -224,13 +224,17 @@ impl Pg {
         Some(Outlook { to: offer.version, harmless: true, clones: vec![], adopted: Some(adopted) })
     }
 
+    /// Whether an OSD that is down, or whose disk fails, may still have the lost version. That is the
+    /// better one, because nobody has read the offered copy yet, and it may be damaged too.
+    pub(super) fn may_get_lost_version(&self, ctx: &PgContext<'_>, object: &ObjectId) -> bool {
+        let copies = self.peers.values().map(|peer| &peer.missing).chain([&self.missing]);
+        copies.filter_map(|set| set.get(object)).any(|it| it.unread) || !self.absent(ctx).is_empty()
+    }
+
     fn adopt_if_awaited(&mut self, ctx: &mut PgContext<'_>, object: &ObjectId) {
         let Some(outlook) = self.salvage_outlook(object) else { return };
 
-        // The lost version is better if it can still be had, because nobody has read this copy yet.
-        let copies = self.peers.values().map(|peer| &peer.missing).chain([&self.missing]);
-        let is_unread: bool = copies.filter_map(|set| set.get(object)).any(|it| it.unread);
-        if is_unread || !self.absent(ctx).is_empty() || self.gate(ctx, true).is_err() {
+        if self.may_get_lost_version(ctx, object) || self.gate(ctx, true).is_err() {
             return;
         }
         for write in outlook.adopted.iter().flatten() {

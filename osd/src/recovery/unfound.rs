@@ -25,6 +25,17 @@ impl Pg {
             && self.revert_outlook(object).is_ok_and(|outlook| outlook.harmless)
     }
 
+    /// What an administrator's revert would do now. Adopting a copy gives up the lost version for good.
+    fn ordered_outlook(
+        &self,
+        ctx: &PgContext<'_>,
+        object: &ObjectId,
+    ) -> Result<Outlook, &'static str> {
+        let mut outlook: Outlook = self.revert_outlook(object)?;
+        outlook.harmless &= outlook.adopted.is_none() || !self.may_get_lost_version(ctx, object);
+        Ok(outlook)
+    }
+
     /// Members since the PG was last clean, and whoever has a place in it, that are down and were
     /// not declared lost: what nobody else has, they may have.
     pub(crate) fn absent(&self, ctx: &PgContext<'_>) -> Vec<OsdId> {
@@ -115,7 +126,7 @@ impl Pg {
                 osd: osd.0,
                 status: self.asked_of(ctx, osd, object).into(),
             };
-            let revert = match self.revert_outlook(object) {
+            let revert = match self.ordered_outlook(ctx, object) {
                 Ok(Outlook { to, harmless, .. }) => Revert::Possible {
                     to: if to.seq > 0 { to.to_string() } else { "not existing".into() },
                     loses_nothing: harmless,
@@ -194,7 +205,7 @@ impl Pg {
             .recovery
             .unfound
             .iter()
-            .map(|object| (object.clone(), self.revert_outlook(object)));
+            .map(|object| (object.clone(), self.ordered_outlook(ctx, object)));
         let looked: Vec<(ObjectId, Result<Outlook, &str>)> = looked.collect();
         let mut left = Vec::new();
         let mut reverted = 0;
@@ -203,6 +214,11 @@ impl Pg {
                 Ok(_) if !object.snap.is_head() && !ctx.map.level().has(Feature::Salvage) => {
                     let why = "a clone can be reverted only after `nacre upgrade finish`".into();
                     left.push(NotReverted { object: object.to_string(), why });
+                }
+                Ok(Outlook { harmless: false, adopted: Some(_), .. }) if !sure => {
+                    let why = "an OSD that is down or cannot read its disk may have a good copy, \
+                               which a revert would replace";
+                    left.push(NotReverted { object: object.to_string(), why: why.into() });
                 }
                 Ok(Outlook { to, harmless: false, .. }) if !sure => {
                     let why = format!(

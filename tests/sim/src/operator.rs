@@ -13,7 +13,7 @@ use std::time::Duration;
 const LOOK: Duration = Duration::from_secs(5);
 
 /// Looks for unfound objects until told to stop, and has those go back whose newest version no
-/// client has seen.
+/// client has seen. It also confirms a salvage, which undoes no write.
 pub struct Operator {
     stop: Rc<Cell<bool>>,
     reverted: Rc<Cell<u64>>,
@@ -65,14 +65,29 @@ async fn pgs(handle: &Cluster) -> Vec<PgId> {
     page.pg_stats.into_iter().map(|pg| pg.pgid.0).collect()
 }
 
+/// Whether a revert leads forward, to a copy with discarded writes on top of the lost version.
+fn is_salvage(object: &Value) -> bool {
+    let seq = |version: &Value| version.as_str()?.split_once('\'')?.1.parse::<u64>().ok();
+    seq(&object["revert"]["to"]).zip(seq(&object["need"])).is_some_and(|(to, need)| to > need)
+}
+
 /// How many objects were reverted.
 async fn look(handle: &Cluster, pg: PgId) -> u64 {
     let unfound = ask(handle, pg, "list_unfound", "{}").await;
-    let safe = |object: &Value| object["revert"]["loses_nothing"] == true;
-    if !unfound["objects"].as_array().into_iter().flatten().any(safe) {
+    let objects: &[Value] = unfound["objects"].as_array().map_or(&[], Vec::as_slice);
+    let is_safe = |object: &Value| object["revert"]["loses_nothing"] == true;
+
+    // A salvage needs confirmation beside a dead disk. That covers the whole PG, so it is given only
+    // if no object would lose a write.
+    let confirms: bool = unfound["num_unfound"] == objects.len()
+        && objects.iter().all(|object| is_safe(object) || is_salvage(object))
+        && !objects.iter().all(is_safe);
+    if !confirms && !objects.iter().any(is_safe) {
         return 0;
     }
-    let done = ask(handle, pg, "mark_unfound_lost", &json!({"mode": "revert"}).to_string()).await;
+
+    let args: String = json!({"mode": "revert", "yes": confirms}).to_string();
+    let done = ask(handle, pg, "mark_unfound_lost", &args).await;
     done["reverted"].as_u64().unwrap_or_default()
 }
 

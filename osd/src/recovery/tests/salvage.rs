@@ -88,6 +88,26 @@ fn without_its_requests_the_copy_is_adopted_only_on_demand_and_also_after_restar
 }
 
 #[test]
+fn a_revert_needs_confirmation_while_an_osd_with_the_lost_version_is_down() {
+    let mut c = Cluster::new(3, 3, 1);
+    at_level_4(&mut c);
+    let (holder, requests) = diverged_beside_damage(&mut c, true);
+    let other = *c.osds.keys().find(|&&osd| osd != holder).unwrap();
+    c.kill(other);
+    c.wait(10);
+
+    let listed = order(&mut c, "list_unfound", json!({})).unwrap();
+    assert_eq!(listed["objects"][0]["revert"]["loses_nothing"], false, "{listed}");
+    let refusal = order(&mut c, "mark_unfound_lost", json!({"mode": "revert"})).unwrap_err();
+    assert!(refusal.contains("may have a good copy"), "{refusal}");
+
+    c.start(other);
+    c.wait(10);
+    order(&mut c, "mark_unfound_lost", json!({"mode": "revert"})).unwrap();
+    assert_each_append_ran_once(&mut c, requests);
+}
+
+#[test]
 fn below_level_4_no_note_is_stored() {
     let mut c = Cluster::new(3, 3, 1);
     let (holder, _) = diverged_beside_damage(&mut c, true);

@@ -153,7 +153,7 @@ impl Answer for Unfound {
                     format!("reverting it to {to} loses nothing a client has seen")
                 }
                 Revert::Possible { to, .. } => {
-                    format!("reverting it to {to} loses what clients have seen")
+                    format!("reverting it to {to} can lose what clients have seen")
                 }
             };
             text += &format!("\n{} needs {}: {outlook}", object.object, object.need);
