@@ -149,7 +149,8 @@ impl MountArgs {
             loop {
                 let reason: String = match self.try_root(&target).await {
                     Err(error) if boot::is_cluster_away(&error) => format!("{error:#}"),
-                    tried => return tried,
+                    Err(error) => return Err(error),
+                    Ok(()) => break,
                 };
                 if reason != last_reason {
                     eprintln!("waiting for {}: {reason}", target.file_system);
@@ -157,6 +158,10 @@ impl MountArgs {
                 }
                 tokio::time::sleep(RETRY_PERIOD).await;
             }
+
+            // In /etc/fstab the option would otherwise look like a mount that has succeeded.
+            eprintln!("{} can be mounted now. It was not, because of wait_only", self.name);
+            Ok(())
         })?
     }
 
