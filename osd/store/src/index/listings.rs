@@ -1,5 +1,5 @@
 //! Remembers which objects have a hash. Coding asks that several times for each stripe that it makes
-//! or frees, and a seek in the index costs more than all other reads of such a job.
+//! or frees, and each time would otherwise cost a seek in the index.
 
 use nacre_types::{ObjectId, PoolId};
 use std::collections::HashMap;
