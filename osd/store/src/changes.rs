@@ -1,9 +1,13 @@
 //! Changes of keys in one piece: ranges that go first, then keys that get a value or none.
 
+mod key;
+
 use crate::KvOp;
 use bytes::Bytes;
-use std::collections::{BTreeMap, btree_map};
+use key::Key;
+use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::OnceLock;
 
 /// Removed ranges of keys, `[first, end)` each, apart from one another.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
@@ -56,11 +60,19 @@ impl KeyRanges {
 const CHANGE_BYTES: usize = 16;
 
 /// Later changes of a key take the place of earlier ones.
-#[derive(Clone, PartialEq, Eq, Default, Debug)]
+#[derive(Clone, Eq, Default, Debug)]
 pub struct Changes {
-    keys: BTreeMap<Vec<u8>, Option<Bytes>>,
+    keys: BTreeMap<Key, Option<Bytes>>,
     ranges: KeyRanges,
     bytes: usize,
+    /// What [`Changes::keys`] has returned since the last change.
+    copied_keys: OnceLock<BTreeMap<Vec<u8>, Option<Bytes>>>,
+}
+
+impl PartialEq for Changes {
+    fn eq(&self, other: &Changes) -> bool {
+        (&self.keys, &self.ranges) == (&other.keys, &other.ranges)
+    }
 }
 
 impl Changes {
@@ -76,7 +88,14 @@ impl Changes {
 
     /// The keys with their values, in order; `None` for one that is removed.
     pub fn keys(&self) -> &BTreeMap<Vec<u8>, Option<Bytes>> {
-        &self.keys
+        let copy = |(key, value): (&[u8], Option<&Bytes>)| (key.to_vec(), value.cloned());
+        self.copied_keys.get_or_init(|| self.pairs().map(copy).collect())
+    }
+
+    /// The same without a copy.
+    #[doc(hidden)]
+    pub fn pairs(&self) -> impl ExactSizeIterator<Item = (&[u8], Option<&Bytes>)> {
+        self.keys.iter().map(|(key, value)| (key.bytes(), value.as_ref()))
     }
 
     /// What goes before the changes of single keys come.
@@ -86,8 +105,13 @@ impl Changes {
 
     /// A value, or none, for a key.
     pub fn put(&mut self, key: Vec<u8>, value: Option<Bytes>) {
+        self.insert(Key::new(key), value);
+    }
+
+    fn insert(&mut self, key: Key, value: Option<Bytes>) {
+        self.copied_keys.take();
         self.bytes += value.as_ref().map_or(0, Bytes::len);
-        let key_bytes = key.len() + CHANGE_BYTES;
+        let key_bytes = key.bytes().len() + CHANGE_BYTES;
         match self.keys.insert(key, value) {
             Some(old) => self.bytes -= old.map_or(0, |value| value.len()),
             None => self.bytes += key_bytes,
@@ -99,12 +123,10 @@ impl Changes {
         if first >= end {
             return;
         }
-        let range = (Bound::Included(first.as_slice()), Bound::Excluded(end.as_slice()));
-        let gone: Vec<Vec<u8>> =
-            self.keys.range::<[u8], _>(range).map(|(key, _)| key.clone()).collect();
-        for key in gone {
-            let value = self.keys.remove(&key).flatten();
-            self.bytes -= key.len() + CHANGE_BYTES + value.map_or(0, |value| value.len());
+        self.copied_keys.take();
+        let range = Key::new(first.clone())..Key::new(end.clone());
+        for (key, value) in self.keys.extract_if(range, |_, _| true) {
+            self.bytes -= key.bytes().len() + CHANGE_BYTES + value.map_or(0, |value| value.len());
         }
         self.ranges.insert(first, end);
     }
@@ -115,7 +137,7 @@ impl Changes {
             return *self = later;
         }
         later.ranges.ranges.into_iter().for_each(|(first, end)| self.remove_range(first, end));
-        later.keys.into_iter().for_each(|(key, value)| self.put(key, value));
+        later.keys.into_iter().for_each(|(key, value)| self.insert(key, value));
     }
 
     /// What these changes make of a key: `None` if they leave it as it is.
@@ -130,17 +152,18 @@ impl Changes {
         &'a self,
         first: &'a [u8],
         end: &'a [u8],
-    ) -> btree_map::Range<'a, Vec<u8>, Option<Bytes>> {
-        self.keys.range::<[u8], _>((Bound::Included(first), Bound::Excluded(end)))
+    ) -> impl Iterator<Item = (&'a [u8], Option<&'a Bytes>)> {
+        let range = self.keys.range::<[u8], _>((Bound::Included(first), Bound::Excluded(end)));
+        range.map(|(key, value)| (key.bytes(), value.as_ref()))
     }
 
     /// The same as single operations, to be carried out in order.
     pub fn ops(&self) -> Vec<KvOp> {
         let ranges = self.ranges.iter().map(|(first, end)| (first.to_vec(), end.to_vec()));
         let ranges = ranges.map(|(first, end)| KvOp::DeleteRange { first, end });
-        let keys = self.keys.iter().map(|(key, value)| match value.clone() {
-            Some(value) => KvOp::Put { key: key.clone(), value },
-            None => KvOp::Delete { key: key.clone() },
+        let keys = self.pairs().map(|(key, value)| match value.cloned() {
+            Some(value) => KvOp::Put { key: key.to_vec(), value },
+            None => KvOp::Delete { key: key.to_vec() },
         });
         ranges.chain(keys).collect()
     }
@@ -202,6 +225,8 @@ mod tests {
                     }
                 }
                 all.extend(some);
+                let copied = all.keys().iter().map(|(key, value)| (&key[..], value.as_ref()));
+                assert!(copied.eq(all.pairs()));
             }
             for n in 0..40 {
                 let (was, is) = (start.get(&key(n)), model.get(&key(n)));

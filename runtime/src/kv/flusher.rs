@@ -245,7 +245,7 @@ impl Database {
         self.failure = result.as_ref().err().cloned();
 
         let deletions = changes.map(|changes| {
-            let keys = changes.keys().values().filter(|value| value.is_none());
+            let keys = changes.pairs().filter(|(_, value)| value.is_none());
             (changes.ranges().iter().count() + keys.count()) as u64
         });
         self.deletions += deletions.unwrap_or(0);
@@ -403,7 +403,7 @@ fn write(db: &DB, changes: &Changes) -> Result<(), rocksdb::Error> {
     for (first, end) in changes.ranges().iter() {
         delete_range(db, &mut batch, first, end)?;
     }
-    for (key, value) in changes.keys() {
+    for (key, value) in changes.pairs() {
         match value {
             Some(value) => batch.put(key, value),
             None => batch.delete(key),

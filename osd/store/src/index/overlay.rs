@@ -179,11 +179,11 @@ impl Overlay {
         // The next key that was changed, up to `last`, and its value by the newest source that has a say.
         let mut next = |last: Option<&[u8]>| {
             let heads =
-                changed.iter_mut().filter_map(|keys| keys.peek().map(|(key, _)| key.as_slice()));
+                changed.iter_mut().filter_map(|keys| keys.peek().map(|&(key, _)| key));
             let key = heads.min().filter(|&key| last.is_none_or(|last| key <= last))?;
             let mut value = None;
             for (keys, changes) in changed.iter_mut().zip(&sources) {
-                let own = keys.next_if(|(head, _)| *head == key).map(|(_, value)| value.as_ref());
+                let own = keys.next_if(|(head, _)| *head == key).map(|(_, value)| value);
                 value = value.or(own).or_else(|| changes.ranges().contains(key).then_some(None));
             }
             Some((key, value.flatten()))

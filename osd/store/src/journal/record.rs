@@ -73,7 +73,7 @@ pub(crate) fn encode(layer: &Layer, stamp: Stamp, next_number: u64) -> Vec<Bytes
         put_varint(&mut out, direct.crcs.len() as u64);
         direct.crcs.iter().for_each(|&crc| put_u32(&mut out, crc));
     }
-    for (key, value) in layer.changes.keys() {
+    for (key, value) in layer.changes.pairs() {
         out.push(u8::from(value.is_some()));
         put_bytes(&mut out, key);
         if let Some(value) = value {
@@ -94,7 +94,7 @@ pub(crate) fn encode(layer: &Layer, stamp: Stamp, next_number: u64) -> Vec<Bytes
         body_bytes,
         layer.payload.len() as u32,
         layer.direct.len() as u32,
-        layer.changes.keys().len() as u32,
+        layer.changes.pairs().len() as u32,
         layer.changes.ranges().len() as u32,
         layer.transactions,
     ];
