@@ -60,6 +60,17 @@ impl ObjectId {
 
     /// Like [`ObjectId::new`], but also for a [legacy name](Self::has_legacy_name).
     pub fn stored(pool: PoolId, namespace: &str, name: &str) -> Result<ObjectId, ObjectIdError> {
+        ObjectId::from_names(pool, namespace, name)
+    }
+
+    /// The same for names that need no copy.
+    #[doc(hidden)]
+    pub fn from_names<S: AsRef<str> + Into<String>>(
+        pool: PoolId,
+        owned_namespace: S,
+        owned_name: S,
+    ) -> Result<ObjectId, ObjectIdError> {
+        let (namespace, name) = (owned_namespace.as_ref(), owned_name.as_ref());
         if name.is_empty() {
             return Err(ObjectIdError::Empty);
         }
@@ -77,8 +88,8 @@ impl ObjectId {
         Ok(ObjectId {
             pool,
             hash,
-            namespace: namespace.into(),
-            name: name.into(),
+            namespace: owned_namespace.into(),
+            name: owned_name.into(),
             snap: SnapId::HEAD,
         })
     }
@@ -108,7 +119,16 @@ impl ObjectId {
     /// A byte key that sorts as the object does: pool, reversed hash, namespace NUL, name NUL,
     /// snap; big-endian.
     pub fn key(&self) -> Vec<u8> {
-        let mut key = Vec::with_capacity(18 + self.namespace.len() + self.name.len());
+        self.key_after(&[])
+    }
+
+    /// A prefix, and then the key.
+    #[doc(hidden)]
+    #[inline]
+    pub fn key_after(&self, prefix: &[u8]) -> Vec<u8> {
+        let names: usize = self.namespace.len() + self.name.len();
+        let mut key = Vec::with_capacity(prefix.len() + 18 + names);
+        key.extend_from_slice(prefix);
         key.extend_from_slice(&self.pool.0.to_be_bytes());
         key.extend_from_slice(&self.hash.reverse_bits().to_be_bytes());
         key.extend_from_slice(self.namespace.as_bytes());

@@ -5,7 +5,6 @@ use nacre_types::{ClientId, EVersion, Epoch, ObjectId, RequestId};
 use nacre_wire::messages::{LogEntry, LogKind};
 use nacre_wire::op::{Extent, Version};
 use nacre_wire::{ErrorCode, NameError, ObjectName};
-use prost::Message as _;
 
 /// Why a peer's or the store's record is no log entry, missing object, info or history.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -130,17 +129,22 @@ impl Entry {
     /// Checks an entry from the wire or the store. Fails without object or version, or for an
     /// unknown kind or an illegal name.
     pub fn decode(wire: &LogEntry) -> Result<Entry, RecordError> {
+        Entry::from_wire(wire.clone())
+    }
+
+    /// The same without a copy.
+    pub(crate) fn from_wire(wire: LogEntry) -> Result<Entry, RecordError> {
         const RECORD: &str = "log entry";
         let absent = |field| RecordError::Absent { record: RECORD, field };
         let unknown =
             |field, value: i32| RecordError::Unknown { record: RECORD, field, value: value.into() };
-        let object = wire.object.as_ref().ok_or_else(|| absent("object"))?;
+        let object = wire.object.ok_or_else(|| absent("object"))?;
         let version = wire.version.ok_or_else(|| absent("version"))?;
-        let made_of = wire.made_of.as_ref().map(ObjectName::decode);
+        let made_of = wire.made_of.map(ObjectName::into_id);
         Ok(Entry {
             kind: LogKind::try_from(wire.kind).map_err(|_| unknown("kind", wire.kind))?,
             object: object
-                .decode()
+                .into_id()
                 .map_err(|reason| RecordError::BadObject { record: RECORD, reason })?,
             version: decode_version(Some(version)),
             prior_version: decode_version(wire.prior_version),
@@ -150,16 +154,16 @@ impl Entry {
             },
             modified_ms: wire.modified_ms,
             code: ErrorCode::from_raw(wire.code),
-            extents: wire.extents.clone(),
+            extents: wire.extents,
             whole: wire.whole,
             omap_changed: wire.omap_changed,
-            omap_keys: wire.omap_keys.clone(),
+            omap_keys: wire.omap_keys,
             made_of: made_of
                 .transpose()
                 .map_err(|reason| RecordError::BadObject { record: RECORD, reason })?,
-            answer: wire.answer.clone(),
+            answer: wire.answer,
             answered_below: wire.answered_below,
-            unanswered: wire.unanswered.clone(),
+            unanswered: wire.unanswered,
             reverts_to: decode_version(wire.reverts_to),
         })
     }
@@ -170,7 +174,7 @@ impl Entry {
             record: "log entry",
             reason: error.to_string(),
         };
-        Entry::decode(&LogEntry::decode(&encoded[..]).map_err(malformed)?)
+        Entry::from_wire(LogEntry::decode_quickly(encoded).map_err(malformed)?)
     }
 
     /// The entry as messages carry it and the store keeps it.

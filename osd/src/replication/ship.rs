@@ -43,8 +43,10 @@ impl Pg {
         op: Option<u64>,
     ) {
         assert!(self.is_active() && self.is_primary(), "only an active primary accepts writes");
+        let encoded: Vec<Bytes> =
+            entries.iter().map(|entry| entry.encode_to_vec().into()).collect();
         let decoded: Vec<Entry> =
-            entries.iter().map(|entry| Entry::decode(entry).expect("made here")).collect();
+            entries.into_iter().map(|entry| Entry::from_wire(entry).expect("made here")).collect();
         let first = decoded.first().expect("a change has an entry").version;
         let version = decoded.last().expect("a change has an entry").version;
         assert_eq!(first, self.next_version(ctx), "versions are given in order");
@@ -74,8 +76,6 @@ impl Pg {
         if !lacking.is_empty() {
             entries_only.append(&mut lacking);
         }
-        let encoded: Vec<Bytes> =
-            entries.iter().map(|entry| entry.encode_to_vec().into()).collect();
         let in_flight = InFlight {
             version,
             object: object.head(),

@@ -169,9 +169,7 @@ impl<K: Kv> Store<K> {
             Op::SetAttrs(set) => {
                 self.ensure(&mut object);
                 for Pair { key, value } in &set.pairs {
-                    // Copies: the cache must not keep the frame that brought them.
-                    let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
-                    onode(&mut object).set_attr(Pair { key, value });
+                    onode(&mut object).copy_attr(key, value);
                 }
             }
             Op::RemoveAttrs(names) if object.onode.is_some() => {

@@ -21,6 +21,7 @@ pub mod peer;
 pub mod snapshots;
 pub mod stages;
 pub mod transaction;
+mod usual;
 
 pub use error::{ErrorCode, OpError};
 pub use frame::{Frame, FrameDecoder, FrameError};

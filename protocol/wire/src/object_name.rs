@@ -25,6 +25,13 @@ impl ObjectName {
         let head = ObjectId::stored(PoolId(self.pool), &self.namespace, &self.name)?;
         Ok(ObjectId { snap: SnapId(self.snap_plus_one.wrapping_sub(1)), ..head })
     }
+
+    /// The same without a copy.
+    #[doc(hidden)]
+    pub fn into_id(self) -> Result<ObjectId, NameError> {
+        let head = ObjectId::from_names(PoolId(self.pool), self.namespace, self.name)?;
+        Ok(ObjectId { snap: SnapId(self.snap_plus_one.wrapping_sub(1)), ..head })
+    }
 }
 
 impl From<&ObjectId> for ObjectName {

@@ -141,6 +141,8 @@ const OSD_OP_OPS: u32 = 2;
 /// Tag of a call on an index among the kinds of operations: its lists lie deeper than those of all
 /// others.
 const OSD_OP_INDEX: u32 = 35;
+/// The kind of `RepOp` in the table of messages.
+const REP_OP: u16 = 70;
 
 /// Why a whole frame is not a packet: its kind is unknown, or its body does not decode.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -269,6 +271,12 @@ impl Packet {
         self.request = RequestId { client: ClientId::claimed(header.client), seq: header.seq };
         self.data = Data { bytes: frame.payload, crcs: frame.crcs };
         self.level = Level::new((header.flags & 0xff).into());
+        if header.kind == REP_OP
+            && let Some(op) = crate::usual::rep_op(&frame.body)
+        {
+            self.message = op.into();
+            return Ok(());
+        }
         self.message.decode_in_place(header.kind, &frame.body)
     }
 }

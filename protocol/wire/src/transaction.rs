@@ -15,6 +15,7 @@ use crate::{Data, ObjectName};
 use bytes::Bytes;
 use nacre_types::{ObjectId, PgId, checksum};
 use prost::Message as _;
+use prost::encoding::{WireType, encode_key, encode_varint};
 
 /// Most operations in one transaction. Recovery and log trimming cut their work to fit.
 pub const OPS_MAX: usize = 4096;
@@ -417,12 +418,16 @@ impl Transaction {
 
     /// The encoded body. Data and crcs travel beside it, from [`Transaction::writes`].
     pub fn encode_body(&self) -> Vec<u8> {
-        let body = TransactionBody {
-            pg: self.pg.as_u64(),
-            objects: self.objects.iter().map(ObjectName::from).collect(),
-            ops: self.ops.iter().cloned().map(|op| OpMessage { op: Some(op) }).collect(),
-        };
-        let mut bytes = body.encode_to_vec();
+        let objects = self.objects.iter().map(ObjectName::from).collect();
+        let mut bytes = Vec::with_capacity(128);
+        TransactionBody { pg: self.pg.as_u64(), objects, ops: Vec::new() }.encode_raw(&mut bytes);
+
+        // These are the body's last field. Putting them into it would copy them.
+        for op in &self.ops {
+            encode_key(3, WireType::LengthDelimited, &mut bytes);
+            encode_varint(op.encoded_len() as u64, &mut bytes);
+            op.encode(&mut bytes);
+        }
         self.encode_shares(&mut bytes);
         bytes
     }
@@ -436,7 +441,7 @@ impl Transaction {
     /// as the writes say. Does not verify the checksums themselves.
     pub fn decode(body: &[u8], payload: Data) -> Result<Transaction, TransactionError> {
         let encoded = body;
-        let body = TransactionBody::decode(body)
+        let body = TransactionBody::decode_quickly(body)
             .map_err(|e| TransactionError::Malformed(e.to_string()))?;
         let bound = |what, found, max| {
             if found > max { Err(TransactionError::TooMany { what, found, max }) } else { Ok(()) }
@@ -445,7 +450,7 @@ impl Transaction {
         bound("objects", body.objects.len(), OPS_MAX)?;
         bound("data bytes", payload.bytes.len(), DATA_BYTES_MAX)?;
         let objects: Vec<ObjectId> =
-            body.objects.iter().map(ObjectName::decode).collect::<Result<_, _>>()?;
+            body.objects.into_iter().map(ObjectName::into_id).collect::<Result<_, _>>()?;
         let mut transaction = Transaction::new(PgId::from_u64(body.pg));
         // The log entry that a replica adds must fit too.
         transaction.ops.reserve(body.ops.len() + 2);

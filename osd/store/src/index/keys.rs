@@ -34,7 +34,7 @@ fn prefixed(prefix: u8, number: u64, rest: &[u8]) -> Vec<u8> {
 }
 
 pub(crate) fn onode(object: &ObjectId) -> Vec<u8> {
-    onode_raw(&object.key())
+    object.key_after(b"O")
 }
 
 pub(crate) fn onode_raw(object_key: &[u8]) -> Vec<u8> {

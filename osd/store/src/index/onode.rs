@@ -86,10 +86,12 @@ impl Onode {
     }
 
     /// Sets an xattr in place of one of the same name, keeping them in key order.
-    pub fn set_attr(&mut self, pair: Pair) {
-        match self.attrs.binary_search_by(|p| p.key.cmp(&pair.key)) {
-            Ok(at) => self.attrs[at].value = pair.value,
-            Err(at) => self.attrs.insert(at, pair),
+    /// It is copied, because the cache must not keep the frame that brought it.
+    pub fn copy_attr(&mut self, name: &[u8], value: &[u8]) {
+        let value: Bytes = Bytes::copy_from_slice(value);
+        match self.attrs.binary_search_by(|p| p.key.as_ref().cmp(name)) {
+            Ok(at) => self.attrs[at].value = value,
+            Err(at) => self.attrs.insert(at, Pair { key: Bytes::copy_from_slice(name), value }),
         }
     }
 

@@ -178,8 +178,7 @@ impl Overlay {
             sources.iter().map(|changes| changes.keys_of(first, end).peekable()).collect();
         // The next key that was changed, up to `last`, and its value by the newest source that has a say.
         let mut next = |last: Option<&[u8]>| {
-            let heads =
-                changed.iter_mut().filter_map(|keys| keys.peek().map(|&(key, _)| key));
+            let heads = changed.iter_mut().filter_map(|keys| keys.peek().map(|&(key, _)| key));
             let key = heads.min().filter(|&key| last.is_none_or(|last| key <= last))?;
             let mut value = None;
             for (keys, changes) in changed.iter_mut().zip(&sources) {

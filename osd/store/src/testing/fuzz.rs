@@ -65,7 +65,7 @@ pub fn index_value(key: &[u8], value: &[u8]) {
             assert_eq!(Onode::load(&onode.store()), Some(onode.clone()));
             if let Some(pair) = onode.attrs.first().cloned() {
                 onode.remove_attr(&pair.key);
-                onode.set_attr(pair);
+                onode.copy_attr(&pair.key, &pair.value);
             }
         }
         Some(b'S') => {
