@@ -10,7 +10,7 @@ use crate::objects::ops::ReadWanted;
 use crate::objects::stripes;
 use crate::pg::state::coding::{CallFor, Fetch, Gather, Owner, Slot, Stall};
 use crate::pg::{Pg, PgContext};
-use crate::token::PgPurpose;
+use crate::token::{PgPurpose, Purpose};
 use nacre_erasure::messages::{Body, Read, Reply};
 use nacre_erasure::{Blocks, Shard, Stripe, StripeMap, shard_object};
 use nacre_maps::OsdInfo;
@@ -48,12 +48,18 @@ impl Gather {
             }
         }
 
-        // The one local read also covers the holes between its ranges, which are left out here.
         if let Some(local) = &self.local {
+            // Some stores also return the holes between the ranges, which are left out here.
+            let wanted: u64 = self.local_ranges.iter().map(|(start, end)| end - start).sum();
+            let has_holes = local.bytes.len() as u64 > wanted;
             let (first, _) = self.local_ranges[0];
-            let block = |at: u64| (at - first).div_ceil(BLOCK_U64) as usize;
+            let block = |at: u64| at.div_ceil(BLOCK_U64) as usize;
+
+            let mut joined = 0;
             for &(start, end) in &self.local_ranges {
-                parts.push((start, slice(local, block(start)..block(end))));
+                let at = if has_holes { start - first } else { joined };
+                joined = at + end - start;
+                parts.push((start, slice(local, block(at)..block(joined))));
             }
         }
 
@@ -110,8 +116,12 @@ impl Pg {
         fetches: Vec<Fetch>,
     ) {
         let id = new_id(ctx);
-        if let Some((&(start, _), &(_, end))) = local_ranges.first().zip(local_ranges.last()) {
-            ctx.read(self.id, self.interval(), PgPurpose::Gather(id), object, start, end - start);
+        if !local_ranges.is_empty() {
+            // A job often has a few blocks from all over a window, with megabytes of holes between.
+            let ranges = Vec::from_iter(local_ranges.iter().map(|&(start, end)| start..end));
+            let (pg, interval, what) = (self.id, self.interval(), PgPurpose::Gather(id));
+            let token = ctx.tokens.issue(Purpose::Pg { pg, interval, what });
+            ctx.store.read_ranges(token, object, &ranges);
         }
 
         let object = object.clone();

@@ -61,6 +61,10 @@ impl<K: Kv> ObjectStore for Store<K> {
         self.start_read(token, object, std::slice::from_ref(&(offset..offset + length)), false);
     }
 
+    fn read_ranges(&mut self, token: u64, object: &ObjectId, ranges: &[Range<u64>]) {
+        self.start_read(token, object, ranges, false);
+    }
+
     fn read_in_background(
         &mut self,
         token: u64,

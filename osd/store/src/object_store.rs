@@ -98,7 +98,13 @@ pub trait ObjectStore {
     /// Reads `length` bytes at `offset`. What lies beyond the object's end must not be asked for.
     /// Holes read as zeroes.
     fn read(&mut self, token: u64, object: &ObjectId, offset: u64, length: u64);
-    /// The same with few disk requests at a time, so that others need not wait behind it. The ranges
+    /// Reads ascending ranges that begin at the borders of blocks, and joins them in the result. By
+    /// default, the result also has all that lies between them.
+    #[doc(hidden)]
+    fn read_ranges(&mut self, token: u64, object: &ObjectId, ranges: &[Range<u64>]) {
+        self.read(token, object, ranges[0].start, ranges[ranges.len() - 1].end - ranges[0].start);
+    }
+    /// Reads with few disk requests at a time, so that others need not wait behind it. The ranges
     /// begin at the borders of blocks. Returns how many of them it reads, and joins in the result.
     #[doc(hidden)]
     fn read_in_background(
