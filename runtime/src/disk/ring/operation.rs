@@ -128,6 +128,10 @@ impl Operation {
                 let start = buffer.as_slice()[done..].as_ptr();
                 Call::Write { start, length: step, at, flags }
             }
+            // Most writes of a write-back have one block, and need no list.
+            (Memory::InPlace { segments, .. }, _) if segments.len() == 1 => {
+                Call::Write { start: segments[0][done..].as_ptr(), length: step, at, flags }
+            }
             (Memory::InPlace { segments, iovecs }, _) => {
                 fill_iovecs(iovecs, segments, done, step);
                 match iovecs.as_slice() {
