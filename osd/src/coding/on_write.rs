@@ -74,7 +74,9 @@ impl Pg {
     /// What was written since the last plan stands for the gain, which only a plan can tell.
     pub(super) fn hurry_if_tight(&mut self, ctx: &PgContext<'_>, hash: u32, min_bytes: u64) {
         let written = self.coding.backlog.get_mut(hash).map_or(0, |entry| entry.written);
-        if written >= min_bytes && self.pressure(ctx).is_tight {
+
+        // A job for each smallest stripe would cost writers more than its earlier space is worth.
+        if written >= min_bytes + min_bytes / 2 && self.pressure(ctx).is_tight {
             self.coding.backlog.hurry(hash, written);
             self.coding.wake(ctx.now + HURRIED_DELAY);
         }
