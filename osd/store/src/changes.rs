@@ -60,18 +60,21 @@ impl KeyRanges {
 const CHANGE_BYTES: usize = 16;
 
 /// Later changes of a key take the place of earlier ones.
-#[derive(Clone, Eq, Default, Debug)]
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Changes {
     keys: BTreeMap<Key, Option<Bytes>>,
     ranges: KeyRanges,
     bytes: usize,
-    /// What [`Changes::keys`] has returned since the last change.
-    copied_keys: OnceLock<BTreeMap<Vec<u8>, Option<Bytes>>>,
+    copied_keys: CopiedKeys,
 }
 
-impl PartialEq for Changes {
-    fn eq(&self, other: &Changes) -> bool {
-        (&self.keys, &self.ranges) == (&other.keys, &other.ranges)
+/// What [`Changes::keys`] has returned since the last change. It takes no part in comparisons.
+#[derive(Clone, Eq, Default, Debug)]
+struct CopiedKeys(OnceLock<BTreeMap<Vec<u8>, Option<Bytes>>>);
+
+impl PartialEq for CopiedKeys {
+    fn eq(&self, _: &CopiedKeys) -> bool {
+        true
     }
 }
 
@@ -89,7 +92,7 @@ impl Changes {
     /// The keys with their values, in order; `None` for one that is removed.
     pub fn keys(&self) -> &BTreeMap<Vec<u8>, Option<Bytes>> {
         let copy = |(key, value): (&[u8], Option<&Bytes>)| (key.to_vec(), value.cloned());
-        self.copied_keys.get_or_init(|| self.pairs().map(copy).collect())
+        self.copied_keys.0.get_or_init(|| self.pairs().map(copy).collect())
     }
 
     /// The same without a copy.
@@ -109,7 +112,7 @@ impl Changes {
     }
 
     fn insert(&mut self, key: Key, value: Option<Bytes>) {
-        self.copied_keys.take();
+        self.copied_keys.0.take();
         self.bytes += value.as_ref().map_or(0, Bytes::len);
         let key_bytes = key.bytes().len() + CHANGE_BYTES;
         match self.keys.insert(key, value) {
@@ -123,7 +126,7 @@ impl Changes {
         if first >= end {
             return;
         }
-        self.copied_keys.take();
+        self.copied_keys.0.take();
         let range = Key::new(first.clone())..Key::new(end.clone());
         for (key, value) in self.keys.extract_if(range, |_, _| true) {
             self.bytes -= key.bytes().len() + CHANGE_BYTES + value.map_or(0, |value| value.len());
