@@ -75,7 +75,7 @@ impl Pg {
     pub(super) fn hurry_if_tight(&mut self, ctx: &PgContext<'_>, hash: u32, min_bytes: u64) {
         let written = self.coding.backlog.get_mut(hash).map_or(0, |entry| entry.written);
 
-        // A job for each smallest stripe would cost writers more than its earlier space is worth.
+        // Each job has a fixed cost, so it waits for somewhat more than the smallest stripe.
         if written >= min_bytes + min_bytes / 2 && self.pressure(ctx).is_tight {
             self.coding.backlog.hurry(hash, written);
             self.coding.wake(ctx.now + HURRIED_DELAY);

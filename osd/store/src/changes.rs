@@ -89,7 +89,8 @@ impl Changes {
         self.bytes
     }
 
-    /// The keys with their values, in order; `None` for one that is removed.
+    /// The keys with their values, in order; `None` for one that is removed. The first call after a
+    /// change copies all keys.
     pub fn keys(&self) -> &BTreeMap<Vec<u8>, Option<Bytes>> {
         let copy = |(key, value): (&[u8], Option<&Bytes>)| (key.to_vec(), value.cloned());
         self.copied_keys.0.get_or_init(|| self.pairs().map(copy).collect())

@@ -1,6 +1,6 @@
 //! Decodes a usual write for a replica: its `RepOp`, and the log entry and the transaction in that.
 //!
-//! prost's decoders take about twice the instructions. These know only the fields of such a write, and
+//! prost's decoders take more instructions. These know only the fields of such a write, and
 //! return `None` for anything else, damaged or not. prost then decides, so it alone defines the format.
 
 #[cfg(test)]

@@ -26,8 +26,7 @@ impl Pressure {
         let share = used_permille.saturating_sub(ratios.nearfull_permille) * 1000 / span;
 
         // A stripe with half as many dead blocks costs twice the work for each freed byte. So the
-        // pressure rises slowly at first, and writers keep their speed while there is room. If it rose
-        // later still, steady overwrites would reach the mark at which writers wait.
+        // pressure rises slowly at first, and writers keep their speed while there is room.
         let permille = share.pow(2) / 1000;
         Pressure { permille, is_tight: used_permille >= ratios.backfillfull_permille }
     }
