@@ -56,7 +56,13 @@ impl<'a> Clients<'a> {
 
 impl Load<'_> {
     pub fn wait_progress(&self) -> Result<()> {
-        self.writer.wait_writes(10, TIMEOUT)?;
+        self.writer.wait_writes(10, TIMEOUT).with_context(|| {
+            let cluster = self.clients.cluster();
+            let health = cluster.line("health detail").unwrap_or_else(|error| format!("{error:#}"));
+            let gateway = std::fs::read_to_string(cluster.path("nbd.log")).unwrap_or_default();
+            let osds = ["osd.0", "osd.1", "osd.2"].map(|osd| cluster.log(osd)).join("----\n");
+            format!("{health}\nthe logs of the NBD gateway and the OSDs:\n{gateway}----\n{osds}")
+        })?;
         self.files.wait_progress().with_context(|| {
             let cluster = self.clients.cluster();
             let mount = std::fs::read_to_string(cluster.path("old.log")).unwrap_or_default();
