@@ -8,8 +8,8 @@
 use crate::nbd::NbdClient;
 use anyhow::{Context as _, ensure};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -28,15 +28,15 @@ pub struct Known {
     pub errors: Vec<String>,
 }
 
-/// What a thread leaves: each block with its acknowledged and sent version, the longest stall, and
-/// why it ended early.
-type Ended = (Vec<(u64, u64, u64)>, Duration, Option<String>);
+/// What a thread leaves: each block with its acknowledged and sent version, and the longest stall.
+type Ended = (Vec<(u64, u64, u64)>, Duration);
 
 pub struct Writer {
     threads: Vec<JoinHandle<Ended>>,
     blocks: u64,
     stop: Arc<AtomicBool>,
     writes: Arc<AtomicU64>,
+    errors: Arc<Mutex<Vec<String>>>,
 }
 
 impl Writer {
@@ -62,9 +62,10 @@ impl Writer {
     ) -> Writer {
         let stop = Arc::new(AtomicBool::new(false));
         let writes = Arc::new(AtomicU64::new(0));
+        let errors = Arc::new(Mutex::new(Vec::new()));
         let spawn = |thread: u64| {
             let (socket, export) = (socket.clone(), export.to_string());
-            let (stop, writes) = (stop.clone(), writes.clone());
+            let (stop, writes, errors) = (stop.clone(), writes.clone(), errors.clone());
             let mut state: Vec<(u64, u64, u64)> = (0..blocks)
                 .filter(|block| block % (threads * stride) == thread * stride)
                 .map(|block| {
@@ -76,21 +77,34 @@ impl Writer {
                 let mut stall = Duration::ZERO;
                 let result =
                     write_until(&socket, &export, thread, &mut state, &mut stall, &stop, &writes);
-                (state, stall, result.err().map(|error| format!("{error:#}")))
+                if let Err(error) = result {
+                    errors.lock().expect("a writer does not panic").push(format!("{error:#}"));
+                }
+                (state, stall)
             })
         };
-        Writer { threads: (0..threads).map(spawn).collect(), blocks, stop, writes }
+        Writer { threads: (0..threads).map(spawn).collect(), blocks, stop, writes, errors }
     }
 
     pub fn writes(&self) -> u64 {
         self.writes.load(Ordering::Relaxed)
     }
 
-    /// Waits until so many more writes were acknowledged: that the load is really running.
+    /// Waits until so many more writes were acknowledged: that the load is really running. Fails at
+    /// once if errors have ended all threads, so that an error is not mistaken for a stall.
     pub fn wait_writes(&self, more: u64, limit: Duration) -> anyhow::Result<()> {
         let target = self.writes() + more;
         let what = format!("{more} more writes");
-        crate::cluster::wait_for(&what, limit, || Ok(self.writes() >= target))
+        let has_ended = || self.threads.iter().all(JoinHandle::is_finished);
+        let is_over = || Ok(self.writes() >= target || has_ended());
+
+        let errors = || {
+            let errors = self.errors.lock().expect("a writer does not panic");
+            format!("the writer's errors: {:?}", *errors)
+        };
+        crate::cluster::wait_for(&what, limit, is_over).with_context(errors)?;
+        ensure!(self.writes() >= target, "all threads ended before {what}; {}", errors());
+        Ok(())
     }
 
     pub fn stop(self) -> Known {
@@ -104,13 +118,13 @@ impl Writer {
             errors: Vec::new(),
         };
         for thread in self.threads {
-            let (state, stall, error) = thread.join().expect("a writer does not panic");
+            let (state, stall) = thread.join().expect("a writer does not panic");
             for (block, acked, sent) in state {
                 (known.acked[block as usize], known.sent[block as usize]) = (acked, sent);
             }
             known.stall_max = known.stall_max.max(stall);
-            known.errors.extend(error);
         }
+        known.errors.append(&mut self.errors.lock().expect("a writer does not panic"));
         known.writes = self.writes.load(Ordering::Relaxed);
         known
     }
