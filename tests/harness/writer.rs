@@ -207,3 +207,18 @@ fn version_of(block: u64, data: &[u8]) -> anyhow::Result<u64> {
     );
     Ok(version)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wait_names_the_error_that_has_ended_the_writer() {
+        let folder = tempfile::tempdir().unwrap();
+        let writer = Writer::start(folder.path().join("absent.sock"), "rbd/vm", 8, 2, None);
+
+        let said = writer.wait_writes(1, Duration::from_secs(60)).unwrap_err().to_string();
+        assert!(said.contains("all threads ended") && said.contains("os error 2"), "{said}");
+        assert_eq!(writer.stop().errors.len(), 2);
+    }
+}
