@@ -112,6 +112,29 @@ fn three_hosts_with_two_shards_each_survive_the_loss_of_one() -> Result<()> {
     cluster.assert_no_panic()
 }
 
+/// Damages these blocks of `data` on three OSDs, and has a scrub find that. No repair follows.
+fn damage_two_shards(cluster: &Cluster, data: &[u8], blocks: [usize; 2]) -> Result<()> {
+    let victims = blocks.map(|block| &data[block * 4096..][..4096]);
+    for osd in 0..3 {
+        let file = fs::File::options().read(true).write(true).open(data_file(cluster, osd))?;
+        let (mut block, mut at) = ([0; 4096], 0);
+        while file.read_exact_at(&mut block, at).is_ok() {
+            if victims.contains(&&block[..]) {
+                file.write_all_at(b"damaged", at)?;
+            }
+            at += 4096;
+        }
+        file.sync_all()?;
+    }
+
+    cluster.line("osd set norecover")?;
+    cluster.line("pg deep-scrub 1.0")?;
+    wait_for("both to be found", TIMEOUT, || {
+        let logs = ["osd.0", "osd.1", "osd.2"].map(|osd| cluster.log(osd));
+        Ok(logs.iter().filter(|log| log.contains("a shard is to be replaced")).count() == 2)
+    })
+}
+
 #[test]
 fn two_shards_that_are_damaged_in_different_rows_are_repaired() -> Result<()> {
     let (_alone, cluster) = (alone(), with_file("3")?);
@@ -122,24 +145,7 @@ fn two_shards_that_are_damaged_in_different_rows_are_repaired() -> Result<()> {
     cluster.wait_clean(TIMEOUT)?;
     cluster.line("object put data/o in")?;
     wait_for_space(&cluster, 3 << 19)?;
-    let victims = [3, 200].map(|block| &data[block * 4096..][..4096]);
-    for osd in 0..3 {
-        let file = fs::File::options().read(true).write(true).open(data_file(&cluster, osd))?;
-        let (mut block, mut at) = ([0; 4096], 0);
-        while file.read_exact_at(&mut block, at).is_ok() {
-            if victims.contains(&&block[..]) {
-                file.write_all_at(b"damaged", at)?;
-            }
-            at += 4096;
-        }
-        file.sync_all()?;
-    }
-    cluster.line("osd set norecover")?;
-    cluster.line("pg deep-scrub 1.0")?;
-    wait_for("both to be found", TIMEOUT, || {
-        let logs = ["osd.0", "osd.1", "osd.2"].map(|osd| cluster.log(osd));
-        Ok(logs.iter().filter(|log| log.contains("a shard is to be replaced")).count() == 2)
-    })?;
+    damage_two_shards(&cluster, &data, [3, 200])?;
     check(&cluster, "object get data/o")?;
 
     // The stripe has too few intact shards, but every row can be decoded.
@@ -158,6 +164,36 @@ fn two_shards_that_are_damaged_in_different_rows_are_repaired() -> Result<()> {
         Ok(cluster.pg_states()?.iter().all(|it| it == "active+clean"))
     })?;
     cluster.assert_alive()
+}
+
+#[test]
+fn a_loss_that_only_a_snapshot_has_is_trimmed_to_the_blocks_that_fail() -> Result<()> {
+    let (_alone, cluster) = (alone(), with_file("3")?);
+    let data = noise(2, 1 << 20);
+    fs::write(cluster.path("in"), &data)?;
+    cluster.line("pool create data --pg-num 1 --erasure 2+1")?;
+    cluster.wait_clean(TIMEOUT)?;
+    for line in [
+        "image import in data/vm",
+        "image snap create data/vm@kept",
+        "image snap create data/vm@removed",
+        "image bench data/vm --rw write --bs 1M --qd 1 --duration 1s",
+        // The clone of both snapshots has the ID of this one.
+        "image snap rm data/vm@removed",
+    ] {
+        cluster.line(line)?;
+    }
+
+    // The two blocks are in one row, so neither can be decoded.
+    damage_two_shards(&cluster, &data, [3, 131])?;
+    wait_for("the loss to be named", TIMEOUT, || {
+        let output = cluster.command(&["losses", "--json"]).output()?;
+        let all: serde_json::Value = serde_json::from_slice(&output.stdout)?;
+        let (loss, ranges) = (&all["losses"][0], serde_json::json!([[3 * 4096, 132 * 4096]]));
+        ensure!(loss["ranges"] == ranges && loss["is_earlier"] == true, "{all}");
+        Ok(all["losses"][1].is_null())
+    })?;
+    cluster.line_fails("image export data/vm@kept out", &["cannot be read"])
 }
 
 #[test]

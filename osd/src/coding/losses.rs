@@ -15,7 +15,8 @@ const PAGE_OBJECTS: usize = 256;
 
 fn unreadable(object: &ObjectId, ranges: Option<Vec<(u64, u64)>>, may_return: bool) -> Unreadable {
     let (namespace, name) = (object.namespace.clone(), object.name.clone());
-    Unreadable { namespace, name, is_clone: !object.snap.is_head(), ranges, may_return }
+    let clone_id = (!object.snap.is_head()).then_some(object.snap.0);
+    Unreadable { namespace, name, is_clone: clone_id.is_some(), clone_id, ranges, may_return }
 }
 
 /// The blocks of an object that lie in data shards which are `lacking`. A shard that is only damaged

@@ -6,8 +6,10 @@
 use super::{Group, Scope, Search, TRIALS_AT_ONCE};
 use futures_util::{StreamExt as _, stream};
 use nacre_admin::osd_daemon::losses::Unreadable;
-use nacre_client::{ErrorCode, OpError, Pool};
-use nacre_types::{BLOCK_U64, Instant};
+use nacre_client::{Cluster, ErrorCode, OpError, Pool};
+use nacre_maps::OsdMap;
+use nacre_types::{BLOCK_U64, Instant, SnapId};
+use std::cell::Cell;
 use std::time::Duration;
 
 /// How long the trials of a search may take. What they have not reached stays as it was listed.
@@ -17,45 +19,101 @@ const TIME_FOR_PG: Duration = Duration::from_secs(5);
 /// A start and an end, in bytes.
 type Range = (u64, u64);
 
-impl Search<'_> {
-    pub(super) async fn drop_readable(&self, groups: &mut [Group]) {
-        let time = if matches!(self.scope, Scope::Pg(_)) { TIME_FOR_PG } else { TIME };
-        let deadline = self.cluster.now() + time;
+/// What the trials of one search share.
+struct Trials<'a> {
+    cluster: &'a Cluster,
+    map: &'a OsdMap,
+    deadline: Instant,
+    /// The ranges that stay as they were listed, because of the deadline or of an error.
+    untried: Cell<usize>,
+}
 
-        for Group { pool, objects } in groups {
-            let listed = stream::iter(std::mem::take(objects));
-            let tried = listed.map(|object| self.try_object(pool, object, deadline));
-            *objects =
-                tried.buffered(TRIALS_AT_ONCE).filter_map(std::future::ready).collect().await;
+impl Search<'_> {
+    pub(super) async fn drop_readable(&mut self, groups: &mut [Group]) {
+        let time = if matches!(self.scope, Scope::Pg(_)) { TIME_FOR_PG } else { TIME };
+        let (cluster, deadline) = (self.cluster, self.cluster.now() + time);
+        let trials = Trials { cluster, map: &self.map, deadline, untried: Cell::new(0) };
+
+        // Heads go first, or the many snapshots of one of them could take all the time.
+        for is_clone in [false, true] {
+            for Group { pool, objects } in &mut *groups {
+                let its_turn = async |object: Unreadable| match object.is_clone == is_clone {
+                    true => trials.try_object(pool, object).await,
+                    false => Some(object),
+                };
+                let tried = stream::iter(std::mem::take(objects)).map(its_turn);
+                *objects =
+                    tried.buffered(TRIALS_AT_ONCE).filter_map(std::future::ready).collect().await;
+            }
+        }
+
+        // Whether an image or a file inherits a loss is tried only at the first byte of a range.
+        let untried = trials.untried.get();
+        if untried > 0 {
+            self.unknown.push(format!(
+                "{untried} ranges, which may be partly readable, and the clones that share them"
+            ));
         }
     }
+}
 
-    /// `None` if all of it can be read. A read would wait for OSDs that may return, and the list does not
-    /// say which snapshot has a clone, so neither kind is tried.
-    async fn try_object(
-        &self,
-        pool: &Pool,
-        mut object: Unreadable,
-        deadline: Instant,
-    ) -> Option<Unreadable> {
-        let Some(ranges) = object.ranges.take_if(|_| !object.may_return && !object.is_clone) else {
+impl Trials<'_> {
+    /// `None` if all of it can be read. A read would wait for OSDs that may return, so such an object is
+    /// not tried.
+    async fn try_object(&self, pool: &Pool, mut object: Unreadable) -> Option<Unreadable> {
+        let Some(ranges) = object.ranges.take_if(|_| !object.may_return) else {
             return Some(object);
         };
+        let snap = match self.snapshot_of(pool, &object).await {
+            Ok(Some(snap)) => snap,
+            // Without an error, the clone is about to be trimmed.
+            other => {
+                self.untried.update(|count| count + usize::from(other.is_err()) * ranges.len());
+                return Some(Unreadable { ranges: Some(ranges), ..object });
+            }
+        };
 
+        let pool = pool.at_snap(snap);
         let stored = pool.object(&object.name);
-        let fails = async |(start, end): Range| match stored.read(start, end - start).await {
-            Err(error) if error.code == ErrorCode::Io => Ok(true),
-            read => read.map(|_| false),
+        let fails = async |(start, end): Range| {
+            self.check_time()?;
+            match stored.read(start, end - start).await {
+                Err(error) if error.code == ErrorCode::Io => Ok(true),
+                read => read.map(|_| false),
+            }
         };
 
         let mut failing: Vec<Range> = Vec::new();
         for range in ranges {
-            match self.cluster.now() < deadline {
-                true => failing.extend(trimmed(range, &fails).await.unwrap_or(Some(range))),
-                false => failing.push(range),
-            }
+            let tried = trimmed(range, &fails).await;
+            self.untried.update(|count| count + usize::from(tried.is_err()));
+            failing.extend(tried.unwrap_or(Some(range)));
         }
         (!failing.is_empty()).then_some(Unreadable { ranges: Some(failing), ..object })
+    }
+
+    fn check_time(&self) -> Result<(), OpError> {
+        let is_in_time = self.cluster.now() < self.deadline;
+        let late = || OpError::new(ErrorCode::TimedOut, "the trials take too long");
+        is_in_time.then_some(()).ok_or_else(late)
+    }
+
+    /// A snapshot at which a read gets this head or clone. A clone's own ID will not do, because that
+    /// snapshot may have been removed.
+    async fn snapshot_of(
+        &self,
+        pool: &Pool,
+        object: &Unreadable,
+    ) -> Result<Option<SnapId>, OpError> {
+        if !object.is_clone {
+            return Ok(Some(SnapId::HEAD));
+        }
+
+        self.check_time()?;
+        let list = pool.object(&object.name).list_snaps().await?;
+        let own = list.clones.into_iter().filter(|clone| Some(clone.id) == object.clone_id);
+        let mut snaps = own.flat_map(|clone| clone.snaps).map(SnapId);
+        Ok(snaps.find(|&snap| self.map.pool(pool.id()).is_some_and(|it| !it.snap_is_removed(snap))))
     }
 }
 

@@ -44,6 +44,8 @@ pub struct Unreadable {
     pub name: String,
     /// Only snapshots have this content.
     pub is_clone: bool,
+    /// The ID of that clone.
+    pub clone_id: Option<u64>,
     /// The start and the end of each range. `None` stands for the whole object.
     pub ranges: Option<Vec<(u64, u64)>>,
     /// OSDs that are down may still have the data.
