@@ -1,7 +1,7 @@
 //! What things cost, counted: writes, flushes, bytes. Printed with `--nocapture`; the asserts are
 //! the budget.
 
-use super::host::{PG, object, options, random_data};
+use super::host::{Host, PG, capacity, object, options, random_data, tiny};
 use crate::testing::{SimDisk, SimKv};
 use crate::{
     Changes, DiskDone, DiskRequest, Kv, KvError, KvOp, ObjectStore, Store, StoreConfig, StoreEvent,
@@ -353,4 +353,24 @@ fn a_record_counts_as_written_when_only_its_flush_is_left() {
     }
     let stats = bench.store.stats();
     assert_eq!(stats.journal_written, stats.journal_writes, "each record once");
+}
+
+#[test]
+fn a_read_of_scattered_ranges_reads_only_their_blocks() {
+    let mut host = Host::new(1, capacity(), tiny());
+    let data = random_data(&mut host.rng, 0, 32 * BLOCK_U64);
+    let mut t = Transaction::new(PG);
+    t.write(&object(0), 0, data.clone());
+    host.submit(t);
+    host.settle();
+    host.restart();
+
+    let ranges = [1..2, 7..10, 31..32].map(|it| it.start * BLOCK_U64..it.end * BLOCK_U64);
+    let before = host.store().stats().read_bytes;
+    host.store().read_ranges(1, &object(0), &ranges);
+    host.settle();
+
+    let wanted = ranges.map(|it| &data.bytes[it.start as usize..it.end as usize]).concat();
+    assert_eq!(host.reads.remove(&1).unwrap().unwrap(), Data::plain(wanted.into()));
+    assert_eq!(host.store().stats().read_bytes - before, 5 * BLOCK_U64);
 }
