@@ -194,9 +194,21 @@ impl Pg {
     }
 
     /// Lets a hash go early if its jobs free space that is needed.
-    pub(super) fn hurry_for_gain(&mut self, ctx: &PgContext<'_>, hash: u32, planned: &[Plan]) {
+    pub(super) fn hurry_for_gain(
+        &mut self,
+        ctx: &PgContext<'_>,
+        rules: &Rules,
+        hash: u32,
+        planned: &[Plan],
+    ) {
+        let pressure = self.pressure(ctx);
         let gain_bytes = planned.iter().map(Plan::gain_bytes).sum();
-        if gain_bytes > 0 && self.pressure(ctx).is_tight {
+
+        // A hash that clients are writing gets a job after its next batch, which frees about twice its
+        // size. A job for each small gain would cut the window into stripes that wear after a write or two.
+        let may_wait = self.coding.backlog.is_gathering(hash, ctx.now) && self.is_below_pace(ctx);
+        let least = if may_wait { 2 * pressure.batch_bytes(rules.min_bytes) } else { 0 };
+        if pressure.is_tight && gain_bytes > least {
             self.coding.backlog.hurry(hash, gain_bytes);
         }
     }
@@ -404,7 +416,7 @@ impl Pg {
         } else if !next.is_empty() {
             self.coding.backlog.requeue(hash, &entry, follow_ups, ctx.now);
         }
-        self.hurry_for_gain(ctx, hash, &next);
+        self.hurry_for_gain(ctx, rules, hash, &next);
         Ok(())
     }
 

@@ -74,9 +74,12 @@ impl Pg {
     /// What was written since the last plan stands for the gain, which only a plan can tell.
     pub(super) fn hurry_if_tight(&mut self, ctx: &PgContext<'_>, hash: u32, min_bytes: u64) {
         let written = self.coding.backlog.get_mut(hash).map_or(0, |entry| entry.written);
+        if written < min_bytes {
+            return;
+        }
 
-        // Each job has a fixed cost, so it waits for somewhat more than the smallest stripe.
-        if written >= min_bytes + min_bytes / 2 && self.pressure(ctx).is_tight {
+        let pressure = self.pressure(ctx);
+        if pressure.is_tight && written >= pressure.batch_bytes(min_bytes) {
             self.coding.backlog.hurry(hash, written);
             self.coding.wake(ctx.now + HURRIED_DELAY);
         }

@@ -73,14 +73,21 @@ impl Pg {
         osds.map(|&osd| (ctx.used_permille(osd), osd)).max().unwrap_or((0, self.me))
     }
 
+    /// Whether writes go ahead without waiting for space.
+    pub(super) fn is_below_pace(&self, ctx: &PgContext<'_>) -> bool {
+        self.fullest(ctx).0 < Limits::of(&ctx.map).pace
+    }
+
     pub(super) fn pressure(&self, ctx: &PgContext<'_>) -> Pressure {
         let (used, _) = self.fullest(ctx);
 
-        // Shards that are about to go must not make stripes count as worn. On a small disk, their
+        // Shards that are about to go must not make stripes count as worn at once. On a small disk, their
         // recodes would add more such shards, and writers would wait until all stripes were recoded.
+        // Under steady overwrites there are always some, so the trend makes room for them slowly.
         let lasting = used.saturating_sub(overlap_permille(ctx));
         let [now, later] = [used, lasting].map(|used| Pressure::at(used, ctx.map.ratios()));
-        let pressure = Pressure { permille: later.permille, ..now };
+        let trend = if now.is_tight { self.coding.trend.permille } else { 0 };
+        let pressure = Pressure { permille: later.permille.max(trend), ..now };
 
         // Clients or a repair are refused, and any space may end that.
         let stops_clients = ctx.map.lacks_space(self.id.pool) && used >= Limits::of(&ctx.map).pace;
@@ -90,6 +97,10 @@ impl Pg {
 
     /// Hashes that needed no job under a lower pressure may need one now.
     pub(super) fn follow_pressure(&mut self, ctx: &mut PgContext<'_>) {
+        // Beyond the pace, waiting writes force the jobs that they need.
+        let used = self.fullest(ctx).0.min(Limits::of(&ctx.map).pace);
+        self.coding.trend.follow(ctx.now, Pressure::at(used, ctx.map.ratios()).permille);
+
         let Pressure { permille, is_tight } = self.pressure(ctx);
         let pressure = permille + PRESSURE_STEP * u32::from(is_tight);
         let lowest = self.coding.lowest_pressure;
@@ -178,8 +189,7 @@ impl Pg {
         let pace = Limits::of(&ctx.map).pace;
         let may_wait =
             self.pipeline.get(id).is_some_and(|op| ctx.now.since(op.received) < WAIT_MAX);
-        (ctx.map.has(Feature::CodedUpkeep) && may_wait && self.fullest(ctx).0 < pace)
-            .then_some(pace)
+        (ctx.map.has(Feature::CodedUpkeep) && may_wait && self.is_below_pace(ctx)).then_some(pace)
     }
 
     /// How full an OSD may be to take its part of a job. `None` if that follows from the ratios.

@@ -8,6 +8,7 @@ use crate::pg::state::coding::{Batch, BatchStage, CallFor, HeldShard, JobStage, 
 use crate::testing::{Cluster, PG, POOL, object};
 use nacre_erasure::{Blocks, Shard, Stripe, StripeMap, shard_object};
 use nacre_maps::{Flag, Pool, WEIGHT_OUT};
+use nacre_store::ObjectStore as _;
 use nacre_types::{EVersion, Instant, PoolId};
 use nacre_wire::Data;
 use nacre_wire::op::{Empty, ObjectOpKind};
@@ -179,6 +180,24 @@ fn a_rescue_requests_the_scrub_that_it_waits_for() {
     primary_when(&mut c, "it is active", Pg::is_active).scrub.adopt_errors(u64::MAX, 1, 1);
     c.admin(PG, "scrub");
     primary_when(&mut c, "a deep scrub has ended", |pg| !pg.scrub.has_nameless_errors());
+}
+
+#[test]
+fn a_survey_leaves_a_few_overwrites_to_their_batch_unless_the_pool_is_full() {
+    let mut c = coded(1);
+    c.write(&object("o"), 0, vec![1; 1 << 20]);
+    c.write(&object("o"), 0, vec![2; BYTES / 2]);
+
+    // Both surveys come before the object counts as idle.
+    let mut shards_after_survey_at = |permille: u64| {
+        let disk = c.disk(c.primary(PG));
+        disk.total_bytes = disk.usage().used_bytes * 1000 / permille;
+        c.admin(PG, "scrub");
+        c.wait(15);
+        shards(&c, "o").len()
+    };
+    assert_eq!(shards_after_survey_at(910), 3);
+    assert_eq!(shards_after_survey_at(955), 6);
 }
 
 /// The jobs that the primary would plan for these objects.

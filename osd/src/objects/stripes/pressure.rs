@@ -5,6 +5,8 @@ use nacre_maps::Ratios;
 
 /// The share of dead blocks, in permille, at which a full OSD has a stripe rewritten.
 const DEAD_PERMILLE_MIN: usize = 20;
+/// Without pressure, a batch of overwrites has this multiple of the smallest stripe.
+const BATCH_STRIPES_MAX: u64 = 5;
 
 /// It follows from the fullest of the PG's members and targets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -29,6 +31,12 @@ impl Pressure {
         // pressure rises slowly at first, and writers keep their speed while there is room.
         let permille = share.pow(2) / 1000;
         Pressure { permille, is_tight: used_permille >= ratios.backfillfull_permille }
+    }
+
+    /// How much clients write to a hash before its job goes early. Each job has a fixed cost, and leaves
+    /// a stripe that later jobs have to rewrite, so only a full OSD is worth a job for every block.
+    pub fn batch_bytes(self, min_bytes: u64) -> u64 {
+        BATCH_STRIPES_MAX * min_bytes * u64::from(1000 - self.permille) / 1000
     }
 
     /// Whether so many blocks are dead that the stripe is rewritten. The share differs between

@@ -4,12 +4,14 @@ mod backlog;
 mod garbage;
 mod job;
 mod survey;
+mod trend;
 mod worn;
 
 pub(crate) use backlog::{Backlog, RANK_LAST, is_rebuild};
 pub(crate) use garbage::{Batch, BatchStage, Garbage, HeldShard, shard_id};
 pub(crate) use job::{Job, JobStage};
 pub(crate) use survey::{Census, NamedShard, Page, ShardScrub, Survey, SurveyStage};
+use trend::Trend;
 use worn::Worn;
 
 use crate::objects::stripes::Rules;
@@ -72,6 +74,7 @@ pub(crate) struct Coding {
     pub too_full: Option<OsdId>,
     /// The lowest pressure under which hashes have left the backlog since the last survey for that.
     pub lowest_pressure: u32,
+    pub trend: Trend,
     pub worn: Worn,
 
     /// Heads that were last written by this wall time are to be defragmented.
