@@ -25,6 +25,8 @@ const TIME_MAX: Duration = Duration::from_secs(30);
 const DELETION_WAIT_MAX: Duration = Duration::from_secs(30);
 /// When a hash is tried again after its job has failed, or was not allowed to run.
 const RETRY: Duration = Duration::from_secs(5);
+/// Scattered overwrites do not leave so much to free, as a trim or the removal of a snapshot does.
+const LARGE_GAIN_BYTES: u64 = 1 << 20;
 
 /// The shards that a repair has read or decoded, for their new holders. `None` unless each has the
 /// digest that the map records for it (E2).
@@ -194,21 +196,15 @@ impl Pg {
     }
 
     /// Lets a hash go early if its jobs free space that is needed.
-    pub(super) fn hurry_for_gain(
-        &mut self,
-        ctx: &PgContext<'_>,
-        rules: &Rules,
-        hash: u32,
-        planned: &[Plan],
-    ) {
+    pub(super) fn hurry_for_gain(&mut self, ctx: &PgContext<'_>, hash: u32, planned: &[Plan]) {
         let pressure = self.pressure(ctx);
         let gain_bytes = planned.iter().map(Plan::gain_bytes).sum();
 
-        // A hash that clients are writing gets a job after its next batch, which frees about twice its
-        // size. A job for each small gain would cut the window into stripes that wear after a write or two.
-        let may_wait = self.coding.backlog.is_gathering(hash, ctx.now) && self.is_below_pace(ctx);
-        let least = if may_wait { 2 * pressure.batch_bytes(rules.min_bytes) } else { 0 };
-        if pressure.is_tight && gain_bytes > least {
+        // A hash that clients are writing gets its job after their next batch, so those jobs come at the
+        // pace of the writes. A survey would start all at once, and stall the writers for seconds.
+        let is_written = self.coding.backlog.get_mut(hash).is_some_and(|entry| entry.written > 0);
+        let may_wait = is_written && gain_bytes < LARGE_GAIN_BYTES && pressure != Pressure::MAX;
+        if gain_bytes > 0 && pressure.is_tight && !may_wait {
             self.coding.backlog.hurry(hash, gain_bytes);
         }
     }
@@ -416,7 +412,7 @@ impl Pg {
         } else if !next.is_empty() {
             self.coding.backlog.requeue(hash, &entry, follow_ups, ctx.now);
         }
-        self.hurry_for_gain(ctx, rules, hash, &next);
+        self.hurry_for_gain(ctx, hash, &next);
         Ok(())
     }
 

@@ -73,11 +73,6 @@ impl Pg {
         osds.map(|&osd| (ctx.used_permille(osd), osd)).max().unwrap_or((0, self.me))
     }
 
-    /// Whether writes go ahead without waiting for space.
-    pub(super) fn is_below_pace(&self, ctx: &PgContext<'_>) -> bool {
-        self.fullest(ctx).0 < Limits::of(&ctx.map).pace
-    }
-
     pub(super) fn pressure(&self, ctx: &PgContext<'_>) -> Pressure {
         let (used, _) = self.fullest(ctx);
 
@@ -144,12 +139,11 @@ impl Pg {
         }
     }
 
-    /// A write waits for space. If no job is due, waiting would not make one so, because only writes
-    /// wear stripes. The worst stripe then goes early.
+    /// A write waits for space. If no job is pressing, waiting would not make one so, because only
+    /// writes wear stripes. The worst stripe then goes early.
     pub(super) fn force_job(&mut self, ctx: &PgContext<'_>) {
         let coding = &mut self.coding;
-        let has_work =
-            coding.job.is_some() || coding.backlog.first().is_some_and(|(due, _)| due <= ctx.now);
+        let has_work = coding.job.is_some() || coding.backlog.first_pressing(ctx.now).is_some();
         if has_work || overlap_permille(ctx) >= FORCING_OVERLAP_PERMILLE {
             return;
         }
@@ -189,7 +183,8 @@ impl Pg {
         let pace = Limits::of(&ctx.map).pace;
         let may_wait =
             self.pipeline.get(id).is_some_and(|op| ctx.now.since(op.received) < WAIT_MAX);
-        (ctx.map.has(Feature::CodedUpkeep) && may_wait && self.is_below_pace(ctx)).then_some(pace)
+        (ctx.map.has(Feature::CodedUpkeep) && may_wait && self.fullest(ctx).0 < pace)
+            .then_some(pace)
     }
 
     /// How full an OSD may be to take its part of a job. `None` if that follows from the ratios.

@@ -526,7 +526,7 @@ impl Pg {
                 }
                 None => {}
             }
-            self.hurry_for_gain(ctx, rules, hash, &planned);
+            self.hurry_for_gain(ctx, hash, &planned);
         }
 
         survey.left.start = page.end;

@@ -6,7 +6,7 @@ use nacre_maps::Ratios;
 /// The share of dead blocks, in permille, at which a full OSD has a stripe rewritten.
 const DEAD_PERMILLE_MIN: usize = 20;
 /// Without pressure, a batch of overwrites has this multiple of the smallest stripe.
-const BATCH_STRIPES_MAX: u64 = 5;
+const BATCH_STRIPES_MAX: u64 = 4;
 
 /// It follows from the fullest of the PG's members and targets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

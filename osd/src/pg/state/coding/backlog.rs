@@ -85,11 +85,6 @@ impl Backlog {
         self.pressing.first().filter(|(due, _)| *due <= now).map(|(_, hash)| *hash)
     }
 
-    /// Whether clients have written to the hash, and its job is not due yet.
-    pub fn is_gathering(&self, hash: u32, now: Instant) -> bool {
-        self.entries.get(&hash).is_some_and(|entry| entry.written > 0 && entry.due > now)
-    }
-
     pub fn has_repairs(&self) -> bool {
         self.repairs > 0
     }
