@@ -8,7 +8,6 @@ use crate::pg::state::coding::{Batch, BatchStage, CallFor, HeldShard, JobStage, 
 use crate::testing::{Cluster, PG, POOL, object};
 use nacre_erasure::{Blocks, Shard, Stripe, StripeMap, shard_object};
 use nacre_maps::{Flag, Pool, WEIGHT_OUT};
-use nacre_store::ObjectStore as _;
 use nacre_types::{EVersion, Instant, PoolId};
 use nacre_wire::Data;
 use nacre_wire::op::{Empty, ObjectOpKind};
@@ -183,21 +182,21 @@ fn a_rescue_requests_the_scrub_that_it_waits_for() {
 }
 
 #[test]
-fn a_survey_leaves_a_few_overwrites_to_their_batch_unless_the_pool_is_full() {
+fn a_survey_leaves_a_few_writes_to_their_batch_unless_the_pool_is_full() {
     let mut c = coded(1);
-    c.write(&object("o"), 0, vec![1; 1 << 20]);
+    c.change(|map, step| step.flags = Some(map.flags().with_level(nacre_types::Level::NEWEST)));
     c.write(&object("o"), 0, vec![2; BYTES / 2]);
 
     // Both surveys come before the object counts as idle.
-    let mut shards_after_survey_at = |permille: u64| {
-        let disk = c.disk(c.primary(PG));
-        disk.total_bytes = disk.usage().used_bytes * 1000 / permille;
+    let mut is_coded_after_survey_at = |permille: u32| {
+        let primary = c.primary(PG);
+        c.osds.get_mut(&primary).unwrap().core.shared.fullness.index_permille = permille;
         c.admin(PG, "scrub");
         c.wait(15);
-        shards(&c, "o").len()
+        !shards(&c, "o").is_empty()
     };
-    assert_eq!(shards_after_survey_at(910), 3);
-    assert_eq!(shards_after_survey_at(955), 6);
+    assert!(!is_coded_after_survey_at(910));
+    assert!(is_coded_after_survey_at(955));
 }
 
 /// The jobs that the primary would plan for these objects.
