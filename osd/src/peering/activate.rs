@@ -121,10 +121,15 @@ impl Pg {
         self.enter(ctx, State::Active);
         self.peering.diverged.retain(|&osd, _| !self.members.is_member(osd));
         self.writes.start_everywhere(self.log.head());
-        let history = &mut self.info.history;
-        history.last_epoch_started = history.last_epoch_started.max(self.info.last_epoch_started);
-        history.last_interval_started =
-            history.last_interval_started.max(self.info.last_interval_started);
+        // Below `min_size`, this copy's start is an earlier one, which its members may never have
+        // recorded. In the history, it would make their copies count as too old.
+        if self.is_writeable(ctx) {
+            let history = &mut self.info.history;
+            history.last_epoch_started =
+                history.last_epoch_started.max(self.info.last_epoch_started);
+            history.last_interval_started =
+                history.last_interval_started.max(self.info.last_interval_started);
+        }
         self.persist_info(ctx);
         // Members promise nothing before they have recorded the start.
         if !self.replica_reads.is_released {

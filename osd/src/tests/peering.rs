@@ -1,6 +1,6 @@
 //! Named situations of peering.
 
-use super::world::World;
+use super::world::{Node, World};
 use crate::log::{BackfillMark, Info};
 use crate::{Choice, Sizes, choose_acting};
 use nacre_types::{EVersion, Epoch, OsdId, PgId, PoolId};
@@ -180,6 +180,39 @@ fn below_min_size_it_is_peered_only() {
     );
     world.start(2);
     assert!(world.run_until(30_000, |w| w.is_clean()), "{}", world.explain());
+}
+
+/// `b` records a start that `c` never hears of, goes on alone, tells `a` what it knows, and is lost.
+/// Nothing was served meanwhile, so the copies of `a` and `c` are as good as before.
+#[test]
+fn an_activation_that_did_not_finish_outdates_no_copy() {
+    let mut world = World::new(3, 13);
+    pool(&mut world, 3, 2);
+    let pg = PgId::new(PoolId(1), 0);
+    let [a, b, c] = [0, 1, 2].map(|at| world.mon.map.pg(pg).expect("placed").acting[at].0);
+    let stop = |world: &mut World, id: u32| {
+        world.kill(id);
+        world.mon.mark_down(OsdId(id));
+        world.publish();
+    };
+    let reach = |world: &mut World, state: &str| {
+        world.mon.stats.clear();
+        let has_state = |w: &mut World| w.mon.stats.get(&pg).is_some_and(|s| s.starts_with(state));
+        assert!(world.run_until(20_000, has_state), "{state}: {}", world.explain());
+    };
+
+    world.cut.insert((Node::Osd(b), Node::Osd(c)));
+    stop(&mut world, a);
+    reach(&mut world, "activating");
+    stop(&mut world, c);
+    reach(&mut world, "peered");
+
+    world.cut.insert((Node::Osd(a), Node::Osd(b)));
+    world.start(a);
+    assert!(world.run_until(20_000, |w| w.explain().contains("GetLog")), "{}", world.explain());
+    stop(&mut world, b);
+    world.start(c);
+    reach(&mut world, "active+undersized");
 }
 
 /// F23: every map an OSD knew is gone when it returns.

@@ -303,8 +303,11 @@ fn liveness(cluster: &mut SimCluster) -> Result<(), String> {
         let waiting = cluster.waiting().join("; ");
         let health =
             ask(cluster, FullStatus {}).map_or_else(|why| why, |status| status.health.text());
+        let pgs =
+            ask(cluster, pg::Ls::default()).map_or_else(|why| why, |it| pg_summary(&it.pg_stats));
         return Err(format!(
-            "operations are still without an answer {limit:?} after healing: {waiting}; {health}"
+            "operations are still without an answer {limit:?} after healing: {waiting}; {health}\
+             PGs: {pgs}"
         ));
     }
     let osds = cluster.osds.len();
