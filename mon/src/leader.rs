@@ -13,6 +13,7 @@
 mod background;
 mod failure;
 mod fullness;
+mod isolation;
 mod links;
 mod mds_reports;
 pub(crate) mod mds_work;
@@ -21,6 +22,7 @@ pub(crate) mod osd_work;
 pub(crate) mod rejoin;
 mod s3_reports;
 pub(crate) mod slow_disks;
+pub(crate) mod slow_links;
 mod system_disks;
 mod upkeep;
 pub(crate) mod witnesses;
@@ -550,6 +552,7 @@ impl Leader {
         match work {
             Work::Boot(boot) => {
                 let refusal = slow_disks::refusal(draft, &mut self.memory, frame.now, boot)
+                    .or_else(|| slow_links::refusal(draft, &mut self.memory, frame.now, boot))
                     .or_else(|| system_disks::refusal(draft, &self.memory, boot))
                     .or_else(|| links::refusal(draft, &mut self.memory, frame.now, boot));
                 let booted = match refusal {

@@ -77,6 +77,9 @@ pub const OPTIONS: &[ConfigOption] = options! {
     mon_osd_slow_isolate ["mon"] Kind::Bool, "true",
         "Keep an OSD with a slow disk down while its PGs can spare the replica. If false, health \
          only reports OSD_SLOW.";
+    mon_link_slow_isolate ["mon"] Kind::Bool, "true",
+        "Keep the OSDs of a host with a slow or lossy link down while their PGs can spare the \
+         replicas. If false, health only reports LINK_SLOW.";
     mon_warn_on_udp_blocked ["mon"] Kind::Bool, "true",
         "Show UDP_BLOCKED in health while a daemon can be reached only over TCP.";
     mon_allow_pool_delete ["mon"] Kind::Bool, "false",

@@ -30,6 +30,7 @@ mod schedules;
 mod servers;
 mod shared_disks;
 mod slow_disks;
+mod slow_links;
 mod subvolumes;
 mod support;
 mod words;

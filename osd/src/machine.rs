@@ -73,6 +73,8 @@ pub(crate) struct Core<S> {
     pub boot_metadata: BTreeMap<String, String>,
     pub links: links::Links,
     pub reach: nacre_extension::Reach,
+    /// What the probes have shown since the last statistics.
+    pub probed: nacre_extension::LinkReport,
     /// As the daemon was started; the central configuration is laid over them.
     pub started_with: Tunables,
     pub config_epoch: Epoch,

@@ -173,6 +173,9 @@ async fn drive(cluster: Cluster, transport: Rc<Transport>, clock: Clock) {
                             && let Some(osd) = transport::osd_of(session)
                         {
                             cluster.identify_session(session, osd);
+                            if let Some(map) = cluster.current_osdmap() {
+                                transport.messenger.name_relay(&map, osd);
+                            }
                         }
                         step(event);
                     }

@@ -29,6 +29,8 @@ mod inbox;
 mod lane;
 mod log_limit;
 mod path;
+mod probe;
+mod relay;
 mod renewal;
 mod session;
 mod socket;
@@ -139,6 +141,9 @@ struct Inner {
     renewal: renewal::Renewal,
     inbox: Inbox,
     bulk: bulk::Bulk,
+    probes: probe::Probes,
+    relays: RefCell<relay::Relays>,
+    relay_starts: Rc<Budget>,
     /// What peers that connected here have not read, what of them has begun to arrive, and their
     /// sessions.
     unread: Rc<Budget>,
@@ -191,6 +196,9 @@ impl Messenger {
         let inner = Rc::new(Inner {
             inbox: Inbox::new(config.inbox_bytes_max),
             bulk: bulk::Bulk::new(mode),
+            probes: probe::Probes::default(),
+            relays: RefCell::default(),
+            relay_starts: Budget::new(relay::STARTS_MAX),
             unread: Budget::new(config.unread_bytes_max),
             begun: Budget::new(config.begun_bytes_max),
             accepted: Budget::new(config.sessions_max),
@@ -218,6 +226,9 @@ impl Messenger {
         if inner.config.listen.is_some() {
             tokio::task::spawn_local(accept::run(inner.clone(), inner.endpoint.clone()));
             inner.listen_for_bulk(address);
+        }
+        if inner.config.is_osd() {
+            tokio::task::spawn_local(probe::run(Rc::downgrade(&inner)));
         }
         tokio::task::spawn_local(watch::run(Rc::downgrade(&inner)));
         tokio::task::spawn_local(renewal::run(Rc::downgrade(&inner)));
@@ -346,9 +357,15 @@ impl Inner {
             Address::Mon { name, address } => (Route::Mon(name.clone()), address),
             Address::AnyMon => (Route::AnyMon, ""),
         };
+        self.enqueue(&self.session_for(route, address), packet);
+    }
+
+    /// The session for a route. It is dialed if there is none with this address.
+    #[inline]
+    fn session_for(self: &Rc<Inner>, route: Route, address: &str) -> Rc<Session> {
         let known = self.routes.borrow().get(&route).copied();
         let known = known.and_then(|id| self.sessions.borrow().get(&id).cloned());
-        let session = match known {
+        match known {
             Some(session) if session.address() == address => session,
             other => {
                 if let Some(stale) = other {
@@ -360,8 +377,7 @@ impl Inner {
                 tokio::task::spawn_local(dial::run(self.clone(), session.clone()));
                 session
             }
-        };
-        self.enqueue(&session, packet);
+        }
     }
 
     fn enqueue(self: &Rc<Inner>, session: &Rc<Session>, packet: &Packet) {

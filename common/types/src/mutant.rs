@@ -174,6 +174,7 @@ mutants! {
     SlowOsdNotSpared "slow-osd-not-spared" "a slow OSD is isolated although its PGs fall below min_size",
     SlowOsdKeptDown "slow-osd-kept-down" "a slow OSD stays isolated although a PG needs it",
     SlowProbesIgnored "slow-probes-ignored" "an isolated OSD is released while its disk is still slow",
+    WrongEndIsolated "wrong-end-isolated" "of the two ends of a slow link, the one with the sound port is isolated",
     // Levels.
     LevelUnchecked "level-unchecked" "a daemon below the cluster's level is given maps",
     SuperblockUnmarked "superblock-unmarked" "an OSD stores maps of a new level on a device that the old release opens",

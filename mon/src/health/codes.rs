@@ -99,6 +99,10 @@ codes! {
         "Two hosts run, but cannot reach each other"
         "The OSDs of one of them are kept down, and clients on it may wait"
         "check the cables, switches and firewalls between them. The OSDs return by themselves";
+    LINK_SLOW Warning "operations/network.md#a-slow-or-lossy-link"
+        "A link between two hosts loses packets, or is much slower than the others"
+        "An isolated host's PGs lack a replica until it is rebuilt. Otherwise clients wait for the link"
+        "check the cables, ports and switches of the hosts that `nacre health detail` names";
     MDS_ALL_DOWN Error "operations/install-manual.md#3-metadata-servers"
         "A file system has no metadata server"
         "Mounts wait"

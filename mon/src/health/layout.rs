@@ -24,6 +24,14 @@ pub(super) fn check(state: &Service, context: &Context<'_>, found: &mut Found) {
         cuts.map(|(a, b)| format!("host {a} and host {b} run, but cannot reach each other"));
     add(found, &codes::LINK_DOWN, ["link is", "links are", "down"], items.collect());
 
+    let (hosts, links) = crate::leader::slow_links::findings(state, memory);
+    if links.is_empty() {
+        add(found, &codes::LINK_SLOW, ["host is", "hosts are", "isolated for a slow link"], hosts);
+    } else {
+        let summary = plural(links.len(), "link is slow or lossy", "links are slow or lossy");
+        found.add(&codes::LINK_SLOW, summary, [hosts, links].concat());
+    }
+
     let mut detours = BTreeSet::new();
     for (&osd, reach) in &memory.links.reach {
         let peers = reach.detours.iter().copied().map(OsdId).filter(|&peer| map.is_up(peer));

@@ -327,11 +327,13 @@ pub(super) fn review(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Frame<'
         leave_out(draft, &mut memory.links, now, left_out);
     }
 
-    // Step 4: keep metadata servers off the hosts that cannot reach the OSDs which stay.
-    let links = &memory.links;
+    // Step 4: keep metadata servers off the hosts that cannot reach the OSDs which stay, or
+    // that reach them only slowly.
+    let (links, isolated) = (&memory.links, super::slow_links::isolated_hosts(draft.state));
     let is_cut_off = |(id, info): &(OsdId, &nacre_maps::OsdInfo)| {
         let is_cut = |by: &OsdId, of: &OsdId| by == id && map.is_up(*of);
         links.left_out.contains_key(&info.host)
+            || isolated.contains(info.host.as_str())
             || (!info.up && complaints.iter().any(|(by, of)| is_cut(by, of)))
     };
     memory.servers.avoid(map.osds().filter(is_cut_off).map(|(_, info)| info));

@@ -143,6 +143,8 @@ pub(crate) struct Memory {
     remapped: BTreeMap<PgId, PgPlacement>,
     pub autoscaler: Autoscaler,
     pub slow_disks: SlowDisks,
+    pub slow_links: super::slow_links::SlowLinks,
+    pub probations: super::isolation::Probations,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
@@ -195,6 +197,8 @@ impl Memory {
             remapped: BTreeMap::new(),
             autoscaler: Autoscaler::default(),
             slow_disks: SlowDisks::default(),
+            slow_links: Default::default(),
+            probations: Default::default(),
         }
     }
 

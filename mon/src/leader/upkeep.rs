@@ -2,7 +2,7 @@
 //! down who went silent, watch fullness and quotas, let blocklist entries run out, look after
 //! metadata servers.
 
-use super::{Frame, Memory, fullness, links, mds_work, slow_disks, system_disks};
+use super::{Frame, Memory, fullness, links, mds_work, slow_disks, slow_links, system_disks};
 use crate::balancer::headroom::{Headroom, Risks};
 use crate::commands::subvolume::removal;
 use crate::commands::{disk_keys, maintenance, qos, rotation};
@@ -20,6 +20,7 @@ pub(crate) fn look_after(draft: &mut Draft<'_>, memory: &mut Memory, frame: &Fra
     mark_silent_down(draft, memory, frame);
     system_disks::look_after(draft, memory, frame);
     slow_disks::review(draft, memory, frame);
+    slow_links::review(draft, memory, frame);
     links::review(draft, memory, frame);
     fullness::review(draft, memory);
     Risks::review(draft.state, memory, frame.now);

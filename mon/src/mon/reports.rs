@@ -56,6 +56,9 @@ impl Mon {
                     .links
                     .reach
                     .insert(osd, extensions.get().cloned().unwrap_or_default());
+                if let Some(probed) = extensions.get().filter(|_| info.up) {
+                    leader.memory.slow_links.hear(now, &self.service.osdmap, osd, probed);
+                }
             }
         }
         let counts = report.is_none_or(|report| witnesses.hear(now, &self.service, sender, report));

@@ -40,6 +40,10 @@ pub(super) fn reports(world: &World, adjust: impl Fn(PgId, u64, &mut PgStat)) ->
 
 /// Sends a message on the OSD's one session.
 pub(super) fn send(world: &mut World, osd: u32, message: impl Into<nacre_wire::Message>) {
+    send_packet(world, osd, Packet::new(Epoch(0), message));
+}
+
+pub(super) fn send_packet(world: &mut World, osd: u32, packet: Packet) {
     let name = format!("osd.{osd}");
     let known = world
         .clients
@@ -47,7 +51,7 @@ pub(super) fn send(world: &mut World, osd: u32, message: impl Into<nacre_wire::M
         .rev()
         .find(|(_, client)| client.mon == 0 && client.entity.to_string() == name);
     let session = known.map(|(&id, _)| id).unwrap_or_else(|| world.connect(&name, 0));
-    world.tell_unchecked(session, Packet::new(Epoch(0), message));
+    world.tell_unchecked(session, packet);
 }
 
 /// Sends the reports, and lets a second pass.

@@ -30,7 +30,7 @@ fn run(world: &mut World, seconds: u32, ms: &[u64]) -> Vec<u32> {
     down(world)
 }
 
-fn boot_of(world: &World, osd: u32) -> OsdBoot {
+pub(super) fn boot_of(world: &World, osd: u32) -> OsdBoot {
     let info = world.mon(0).osdmap().osd(OsdId(osd)).unwrap().clone();
     OsdBoot {
         osd,
@@ -45,7 +45,7 @@ fn boot_of(world: &World, osd: u32) -> OsdBoot {
     }
 }
 
-fn down(world: &World) -> Vec<u32> {
+pub(super) fn down(world: &World) -> Vec<u32> {
     world.mon(0).osdmap().osds().filter(|(_, info)| !info.up).map(|(id, _)| id.0).collect()
 }
 

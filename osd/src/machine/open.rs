@@ -104,6 +104,7 @@ impl<S: ObjectStore> Osd<S> {
             boot_metadata: Default::default(),
             links: Default::default(),
             reach: Default::default(),
+            probed: Default::default(),
             started_with,
             config_epoch: Epoch::ZERO,
             shared,

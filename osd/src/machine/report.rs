@@ -5,7 +5,7 @@ use super::Osd;
 use super::boot::Phase;
 use crate::OsdEffect;
 use crate::log::encode_version;
-use nacre_extension::{Served, attach};
+use nacre_extension::{LinkReport, Served, attach};
 use nacre_history::Heads;
 use nacre_store::ObjectStore;
 use nacre_types::wording::Phrase;
@@ -61,6 +61,20 @@ impl<S: ObjectStore> Osd<S> {
     pub fn set_reach(&mut self, clients: u32, detours: &[OsdId]) {
         self.core.reach.clients = clients;
         self.core.reach.detours = detours.iter().take(DETOURS_MAX).map(|osd| osd.0).collect();
+    }
+
+    /// Adds the results of the driver's probes to the next statistics.
+    #[doc(hidden)]
+    pub fn add_link_report(&mut self, report: LinkReport) {
+        // An OSD that is down sends none, and old results would count against a repaired link.
+        if self.core.phase != Phase::Up {
+            self.core.probed = LinkReport::default();
+            return;
+        }
+        let probed: &mut LinkReport = &mut self.core.probed;
+        probed.traffic_mbit = probed.traffic_mbit.max(report.traffic_mbit);
+        probed.samples.extend(report.samples);
+        probed.samples.truncate(LinkReport::SAMPLES_MAX);
     }
 
     pub(crate) fn own_deadline(&self) -> Instant {
@@ -371,6 +385,12 @@ impl<S: ObjectStore> Osd<S> {
         if self.core.maps.current().has(Feature::CodedUpkeep) && !coding.pgs.is_empty() {
             packet =
                 nacre_extension::carrier::attach(packet, coding, self.core.maps.current().level())
+                    .expect("the cluster's level has this field");
+        }
+        let probed: LinkReport = std::mem::take(&mut self.core.probed);
+        if self.core.maps.current().has(Feature::SlowLinks) && probed != LinkReport::default() {
+            packet =
+                nacre_extension::carrier::attach(packet, probed, self.core.maps.current().level())
                     .expect("the cluster's level has this field");
         }
         out.push(OsdEffect::Send { to: Address::AnyMon, packet });

@@ -154,3 +154,47 @@ pub struct Seal {
 /// osdmap, and the reply is a [`Rejoin`](nacre_history::Rejoin).
 #[derive(Clone, PartialEq, Debug)]
 pub struct RejoinRequest(pub Offer);
+
+/// What an OSD's probes have shown of its links to other hosts since its last statistics.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct LinkReport {
+    #[prost(message, repeated, tag = "1")]
+    pub samples: Vec<LinkSample>,
+    /// The recent peak of the busiest network interface that the OSD sees, in either direction.
+    #[prost(uint32, tag = "2")]
+    pub traffic_mbit: u32,
+}
+
+impl LinkReport {
+    /// More samples than this are dropped. An OSD probes at most 25 peers a second.
+    pub const SAMPLES_MAX: usize = 256;
+}
+
+/// The probes to one peer. Each figure covers the way there and back.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct LinkSample {
+    #[prost(uint32, tag = "1")]
+    pub osd: u32,
+    #[prost(bool, tag = "2")]
+    pub is_cluster_network: bool,
+    /// The single probes whose fate is known, and the lost ones. A run of losses counts as one.
+    #[prost(uint32, tag = "3")]
+    pub probes: u32,
+    #[prost(uint32, tag = "4")]
+    pub losses: u32,
+    /// The shortest round trip.
+    #[prost(uint32, optional, tag = "5")]
+    pub rtt_us: Option<u32>,
+    /// The speed of the fastest burst.
+    #[prost(uint32, optional, tag = "6")]
+    pub speed_mbit: Option<u32>,
+}
+
+impl LinkSample {
+    /// A link can count as slow only below this speed. A port that has fallen back to 100 Mbit/s is.
+    pub const SLOW_MBIT: u32 = 120;
+    /// It can count as delayed only from this round trip on.
+    pub const SLOW_RTT_US: u32 = 20_000;
+}

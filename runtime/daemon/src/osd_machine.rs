@@ -34,6 +34,7 @@ impl<'a> OsdMachine<'a> {
         if now >= self.next_reach {
             self.next_reach = now + REACH_PERIOD;
             osd.set_reach(self.messenger.live_clients(), &self.messenger.detours());
+            osd.add_link_report(self.messenger.take_link_report());
         }
         if osd_metrics::serve(osd, now, event, &self.occupation, out)
             || self.copy.handle(now, event, out)

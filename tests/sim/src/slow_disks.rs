@@ -1,8 +1,10 @@
-//! One of twelve disks gets slow under 32 verifying clients.
+//! One of twelve disks, or the network port of its host, gets slow under 32 verifying clients.
 //!
 //! Checked in simulated time: the disk is named within 30 s, the clients' p99 is within twice its
 //! usual value after 60 s, no other OSD is blamed, no PG loses `min_size`, and the OSD returns when
 //! it is fast or needed.
+
+mod links;
 
 use crate::cluster::SimCluster;
 use crate::network::{Conditions, NodeId};
@@ -41,11 +43,13 @@ pub enum Case {
     SecondFailure,
     /// One is slow in a pool whose `min_size` is its size.
     NoSpare,
+    /// All are fast, but one is behind a slow network port.
+    SlowPort,
 }
 
 impl Case {
     /// Every case that tests run.
-    pub const ALL: [Case; 7] = [
+    pub const ALL: [Case; 8] = [
         Case::Delayed(200),
         Case::Delayed(500),
         Case::ReadOnly,
@@ -53,6 +57,7 @@ impl Case {
         Case::AllSlow,
         Case::SecondFailure,
         Case::NoSpare,
+        Case::SlowPort,
     ];
 }
 
@@ -76,6 +81,8 @@ struct Lab {
     /// The OSDs that may be down.
     faulty: Vec<OsdId>,
     flap_seconds: Option<u64>,
+    /// The delay of the primary's port, once links are being probed.
+    port_delay: Option<Duration>,
 }
 
 /// Runs one case. Returns its figures in words.
@@ -118,7 +125,15 @@ impl Lab {
                 }
             });
         }
-        Ok(Lab { cluster, load, case, acting: Vec::new(), faulty: Vec::new(), flap_seconds: None })
+        Ok(Lab {
+            cluster,
+            load,
+            case,
+            acting: Vec::new(),
+            faulty: Vec::new(),
+            flap_seconds: None,
+            port_delay: None,
+        })
     }
 
     fn run(&mut self) -> Result<String, String> {
@@ -131,6 +146,7 @@ impl Lab {
         let slow = self.acting[0];
         match self.case {
             Case::AllSlow => return self.slow_down_all(),
+            Case::SlowPort => return self.slow_down_port(usual),
             Case::Delayed(ms) => self.delay(slow, ms),
             Case::Flapping => self.flap_seconds = Some(1 + seed % 5),
             _ => self.delay(slow, 200),
@@ -209,7 +225,11 @@ impl Lab {
     }
 
     fn is_reported(&mut self) -> Result<bool, String> {
-        Ok(ask(&mut self.cluster, Status {})?.health.checks.contains_key("OSD_SLOW"))
+        self.has_check("OSD_SLOW")
+    }
+
+    fn has_check(&mut self, code: &str) -> Result<bool, String> {
+        Ok(ask(&mut self.cluster, Status {})?.health.checks.contains_key(code))
     }
 
     fn delay(&mut self, osd: OsdId, ms: u32) {
@@ -225,6 +245,9 @@ impl Lab {
                 let is_slow =
                     (self.cluster.world.now.as_millis() / 1000 / period).is_multiple_of(2);
                 self.delay(self.acting[0], if is_slow { 200 } else { 1 });
+            }
+            if let Some(delay) = self.port_delay {
+                self.probe_links(delay);
             }
             let before = self.map()?.epoch();
             self.cluster.run_for(Duration::from_secs(1));

@@ -18,10 +18,11 @@ mod records;
 mod sender;
 mod socket;
 
+pub(super) use handshake::{Connected, Secret};
 pub(super) use link::Link;
 pub(super) use mode::{Mode, is_local_enabled};
 pub(super) use sender::Sender;
-pub(super) use socket::connect_tcp;
+pub(super) use socket::{connect_tcp, prepare};
 
 use super::budget::Budget;
 use super::dial::Backoff;

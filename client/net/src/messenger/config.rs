@@ -2,6 +2,7 @@
 
 use super::congestion::LanWindow;
 use crate::tls::{self, Credentials};
+use nacre_types::EntityKind;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn::{
     AckFrequencyConfig, ClientConfig, Connection, EndpointConfig, IdleTimeout, MtuDiscoveryConfig,
@@ -88,6 +89,11 @@ impl MessengerConfig {
             handshakes_max: 512,
             sessions_max: 16_384,
         }
+    }
+
+    /// Whether this is an OSD's daemon, which alone sends and returns probes.
+    pub(super) fn is_osd(&self) -> bool {
+        self.listen.is_some() && self.credentials.entity.kind() == EntityKind::Osd
     }
 
     /// Where the socket is bound.
@@ -222,7 +228,8 @@ fn transport(config: &MessengerConfig, socket_buffer_bytes: usize, near: bool) -
         .initial_rtt(Duration::from_millis(10))
         .keep_alive_interval(Some(config.keep_alive))
         .max_idle_timeout(IdleTimeout::try_from(config.idle_timeout).ok())
-        .datagram_receive_buffer_size(None)
+        .datagram_receive_buffer_size(config.is_osd().then_some(super::probe::BUFFER_BYTES))
+        .datagram_send_buffer_size(super::probe::BUFFER_BYTES)
         .allow_spin(false)
         .enable_segmentation_offload(true)
         .congestion_controller_factory(Arc::new(LanWindow::default()));

@@ -2,7 +2,7 @@
 
 use super::config::is_near;
 use super::session::{self, Session};
-use super::{Inner, MessengerEvent, Route, accept, cluster_network, explain, transport};
+use super::{Inner, MessengerEvent, Route, accept, cluster_network, explain, relay, transport};
 use crate::tls::MonAddress;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use nacre_types::EntityName;
@@ -140,7 +140,11 @@ async fn dial_route(
             let public = dial_paced(inner, &EntityName::Osd(*id), address).await?;
             Ok(cluster_network::prefer(inner, session, public).await)
         }
-        Route::Osd(id) => dial_paced(inner, &EntityName::Osd(*id), address).await,
+        Route::Osd(id) => {
+            let expected = EntityName::Osd(*id);
+            Box::pin(relay::reach(inner, (*id, session), dial_paced(inner, &expected, address)))
+                .await
+        }
         Route::Mds(name) => dial_paced(inner, &EntityName::Mds(name.clone()), address).await,
         Route::Mon(name) => dial_paced(inner, &EntityName::Mon(name.clone()), address).await,
         Route::AnyMon => dial_any_mon(inner).await,

@@ -8,7 +8,7 @@
 
 use super::budget::Held;
 use super::lane::Lane;
-use super::{Inner, MessengerEvent, Route, bulk, explain, stream};
+use super::{Inner, MessengerEvent, Route, bulk, explain, probe, stream};
 use nacre_types::EntityName;
 use nacre_wire::{FrameError, Lane as LaneName, Packet, Peer, SessionId};
 use quinn::{Connection, RecvStream};
@@ -37,12 +37,14 @@ pub(super) struct Session {
     /// Set when the peer's port turned out to be closed.
     pub refused: Cell<bool>,
     pub is_tunnel: Cell<bool>,
+    pub is_relayed: Cell<bool>,
     pub is_on_cluster_network: Cell<bool>,
     /// It uses the public network, because the cluster network has failed.
     pub is_detour: Cell<bool>,
     /// Datagrams received when last looked, and how many looks ago that changed.
     pub heard: Cell<(u64, u32)>,
     pub path: Cell<super::path::Path>,
+    pub meter: probe::Slot,
     /// When the peer's certificate expires, once it was read.
     pub peer_end: Cell<Option<i64>>,
     pub bulk: [bulk::Slot; LaneName::ALL.len()],
@@ -65,10 +67,12 @@ impl Session {
             ended_notify: Notify::new(),
             refused: Cell::new(false),
             is_tunnel: Cell::new(false),
+            is_relayed: Cell::new(false),
             is_on_cluster_network: Cell::new(false),
             is_detour: Cell::new(false),
             heard: Cell::new((0, 0)),
             path: Cell::default(),
+            meter: RefCell::default(),
             peer_end: Cell::new(None),
             bulk: Default::default(),
         }
@@ -242,6 +246,9 @@ pub(super) async fn serve(
     }
     if let Some(owner) = bulk::Owner::new(&inner, &session).filter(|owner| !owner.is_dialer()) {
         tokio::task::spawn_local(owner.serve());
+    }
+    if inner.config.is_osd() {
+        tokio::task::spawn_local(probe::serve(session.clone(), connection.clone()));
     }
     let mut readers: Vec<JoinHandle<()>> = Vec::new();
     let mut next = first;

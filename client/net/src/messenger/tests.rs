@@ -6,4 +6,6 @@ mod follow;
 mod greed;
 mod kit;
 mod paths;
+mod probes;
+mod relays;
 mod traffic;

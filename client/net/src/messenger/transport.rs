@@ -107,6 +107,19 @@ pub(super) async fn return_to_udp(inner: Weak<Inner>, session: Weak<Session>) ->
             inner.tunneled.borrow_mut().remove(&target);
             inner.forget_route(&session);
             session.end(explain::CODE_NORMAL, "UDP works again");
+            continue;
+        }
+
+        // A direct tunnel is still better than a relay.
+        let direct = async {
+            let Ok(tunnel) = tunnel::dial(&inner, &inner.endpoint, target).await else {
+                return false;
+            };
+            works(&inner, &tunnel, &peer, target).await
+        };
+        if session.is_relayed.get() && timeout(HEAD_START, direct).await == Ok(true) {
+            inner.forget_route(&session);
+            session.end(explain::CODE_NORMAL, "the direct link works again");
         }
     }
 }

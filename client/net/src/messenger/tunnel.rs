@@ -34,10 +34,11 @@ const BACKLOG: usize = 128;
 /// the endpoint has its QUIC connection.
 fn open(
     inner: &Inner,
-    stream: TcpStream,
+    (stream, peer): (TcpStream, SocketAddr),
     server: Option<ServerConfig>,
 ) -> io::Result<(Endpoint, impl Future<Output = ()> + use<>)> {
-    let (socket, config) = (socket::Socket::new(stream)?, endpoint_config(&inner.config, None));
+    let (socket, config) =
+        (socket::Socket::new(stream, peer)?, endpoint_config(&inner.config, None));
     let runtime = Arc::new(TokioRuntime);
     let endpoint = Endpoint::new_with_abstract_socket(config, server, socket.clone(), runtime)?;
     let own = endpoint.clone();
@@ -63,7 +64,13 @@ pub(super) async fn dial(
     }
     let mut stream = bulk::connect_tcp(from.local_addr()?, target).await?;
     stream.write_u8(TUNNEL_BYTE).await?;
-    let (endpoint, closing) = open(inner, stream, None)?;
+    let peer: SocketAddr = stream.peer_addr()?;
+    start(inner, stream, peer)
+}
+
+/// Like [`dial`], on a connection whose first byte `target` has been sent, perhaps by a relay.
+pub(super) fn start(inner: &Inner, stream: TcpStream, target: SocketAddr) -> io::Result<Endpoint> {
+    let (endpoint, closing) = open(inner, (stream, target), None)?;
     inner.source_ports.borrow_mut().keep(&endpoint);
     tokio::task::spawn_local(closing);
     Ok(endpoint)
@@ -81,7 +88,8 @@ pub(super) async fn serve(inner: Rc<Inner>, mut stream: TcpStream) -> io::Result
     stream.read_u8().await?;
     let mut server = (*inner.quic.borrow().server_far).clone();
     server.max_incoming(1).incoming_buffer_size_total(64 << 10);
-    let (endpoint, closing) = open(&inner, stream, Some(server))?;
+    let peer: SocketAddr = stream.peer_addr()?;
+    let (endpoint, closing) = open(&inner, (stream, peer), Some(server))?;
     if !inner.shaking.borrow_mut().take(&host, 1) {
         return Ok(());
     }

@@ -111,6 +111,8 @@ features! {
     4 Salvage "Recovering an unfound object from a copy with unacknowledged writes, and reverting a snapshot whose trim was lost"
     #[doc(hidden)]
     4 LeaseBarrier "Taking over images from dead clients without the blocklist, and snapshots of their images"
+    #[doc(hidden)]
+    4 SlowLinks "Detecting links that are slow or lose packets, and isolating their host"
 }
 
 #[cfg(test)]

@@ -137,6 +137,16 @@ pub fn samples() -> Vec<Sample> {
     let coding =
         CodingReport { pgs: [(1, CodingState { dead_bytes: 2, backlog_bytes: 3 })].into() };
     let with_coding = carrier::attach(plain(OsdStats::default()), coding.clone(), Level::new(4));
+    let probed = LinkSample {
+        osd: 1,
+        is_cluster_network: true,
+        probes: 3,
+        losses: 2,
+        rtt_us: Some(4),
+        speed_mbit: Some(0),
+    };
+    let probes = LinkReport { samples: vec![probed], traffic_mbit: 5 };
+    let with_probes = carrier::attach(plain(OsdStats::default()), probes.clone(), Level::new(4));
 
     let read_log = ReadLog::new("k".into(), 1);
     let switch_log = SwitchLog::new("k".into(), "z".into(), true);
@@ -165,6 +175,7 @@ pub fn samples() -> Vec<Sample> {
         Sample { value: store.into(), packet: with_store.unwrap(), permitted: &[(Osd, Mon)] },
         Sample { value: pass.into(), packet: with_pass.unwrap(), permitted: &[(Osd, Osd)] },
         Sample { value: coding.into(), packet: with_coding.unwrap(), permitted: &[(Osd, Mon)] },
+        Sample { value: probes.into(), packet: with_probes.unwrap(), permitted: &[(Osd, Mon)] },
         embedded(BadLinks(links.into()), &[(Osd, Mon)]),
         of_host(TcpOnly([("osd.1".into(), "h:1".into())].into())),
         of_host(Seal { failure: "403".into() }),

@@ -99,6 +99,7 @@ pub fn way(bug: Mutant) -> Way {
             Way::Probe(|print| slow_disks::probe(Case::SecondFailure, print))
         }
         Mutant::SlowProbesIgnored => Way::Probe(|print| slow_disks::probe(Case::ReadOnly, print)),
+        Mutant::WrongEndIsolated => Way::Probe(|print| slow_disks::probe(Case::SlowPort, print)),
         Mutant::RecoveryTrusted => Way::Probe(last_copy::stays_during_recovery),
         Mutant::SilentReplicaTrusted => Way::Probe(last_copy::stays_when_its_peer_dies),
         Mutant::LockNotChecked => Way::Probe(probes::locks),

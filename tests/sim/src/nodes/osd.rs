@@ -206,6 +206,11 @@ impl OsdNode {
         self.osd.read_state_copy_with(move || copy.clone());
     }
 
+    /// Gives the OSD the results of the probes that its messenger would send.
+    pub fn add_link_report(&mut self, report: nacre_extension::LinkReport) {
+        self.osd.add_link_report(report);
+    }
+
     /// The machine itself, for checkers and faults to look at.
     pub fn osd(&self) -> &Osd<Store<SimKv>> {
         &self.osd

@@ -21,7 +21,7 @@ use super::local::{self, LocalAddress};
 use super::records::Keys;
 use super::socket::{self, Place, Socket};
 use super::{Owner, Slot};
-use crate::messenger::cluster_network;
+use crate::messenger::{cluster_network, relay};
 use crate::tls::CertificateInfo;
 use nacre_wire::Lane;
 use std::io::{self, Error};
@@ -41,12 +41,14 @@ const VERSION: u8 = 2;
 const PADDING_BYTES: usize = 32 << 10;
 const EXPORTER_LABEL: &[u8] = b"EXPORTER-nacre-bulk";
 
-pub(super) type Secret = [u8; 32];
+pub type Secret = [u8; 32];
 
 /// A connection after step 3.
-pub(super) enum Connected {
+pub enum Connected {
     Tls(Box<TlsStream<TcpStream>>),
     Local(UnixStream),
+    /// It is for a [relay](crate::messenger::relay), which needs no TLS of its own.
+    Relay(TcpStream),
 }
 
 impl Owner {
@@ -90,6 +92,11 @@ impl Owner {
             if version == cluster_network::ADDRESS_REQUEST {
                 return cluster_network::reply(&self.inner, &mut control.0).await.map(|()| None);
             }
+            if version == relay::REQUEST {
+                return relay::serve(&self, (&self.inner, &self.session), &mut control)
+                    .await
+                    .map(|()| None);
+            }
             let Some(&lane) = Lane::ALL.get(lane).filter(|_| version == VERSION && lane > 0) else {
                 return Err(Error::other(format!("version {version}, lane {lane} is unsupported")));
             };
@@ -109,7 +116,7 @@ impl Owner {
         }
     }
 
-    fn place(&self) -> io::Result<Place> {
+    pub fn place(&self) -> io::Result<Place> {
         let peer = self.session.peer().ok_or(io::ErrorKind::NotConnected)?;
         Place::take(&self.inner.bulk.places, peer.tag())
             .ok_or_else(|| Error::other("too many bulk connections"))
@@ -123,6 +130,7 @@ impl Owner {
     ) -> io::Result<(Rc<Link>, Secret)> {
         let mut tls: TlsStream<TcpStream> = match connected {
             Connected::Tls(tls) => *tls,
+            Connected::Relay(_) => return Err(Error::other("a bulk connection needs TLS")),
             Connected::Local(stream) => {
                 local::prepare(&stream);
                 let link = Link::new(Socket::new(stream.into_std()?.into())?, None, place);
@@ -156,7 +164,7 @@ impl Owner {
         Ok((Rc::new(link), binding.map_err(Error::other)?))
     }
 
-    async fn offer(&self, control: &mut Control) -> io::Result<Connected> {
+    pub async fn offer(&self, control: &mut Control) -> io::Result<Connected> {
         let bulk = &self.inner.bulk;
         let port: u16 = bulk.port.get().ok_or(io::ErrorKind::Unsupported)?;
         let (token, LocalAddress { namespace, name }) = (random()?, bulk.local_address.get());

@@ -6,7 +6,7 @@ use super::handshake::{self, Connected, Secret};
 use super::local::LocalAddress;
 use super::socket;
 use crate::messenger::budget::Budget;
-use crate::messenger::{Inner, TUNNEL_BYTE, tunnel};
+use crate::messenger::{Inner, TUNNEL_BYTE, relay, tunnel};
 use nacre_types::EntityKind;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;
@@ -146,7 +146,7 @@ fn spawn_handshake(
 async fn admit(inner: Weak<Inner>, stream: TcpStream) -> io::Result<()> {
     let mut first = [0];
     stream.peek(&mut first).await?;
-    let (acceptor, stream) = {
+    let (acceptor, mut stream) = {
         let inner = inner.upgrade().ok_or(io::ErrorKind::NotConnected)?;
         if first == [TUNNEL_BYTE] {
             tokio::task::spawn_local(tunnel::serve(inner, stream));
@@ -158,8 +158,13 @@ async fn admit(inner: Weak<Inner>, stream: TcpStream) -> io::Result<()> {
         }
         (inner.quic.borrow().bulk_acceptor.clone(), socket::prepare(stream)?)
     };
-    let mut tls = acceptor.accept(stream).await?;
     let mut token = Secret::default();
+    if first == [relay::RELAY_BYTE] {
+        stream.read_u8().await?;
+        stream.read_exact(&mut token).await?;
+        return pass(&inner, token, Connected::Relay(stream));
+    }
+    let mut tls = acceptor.accept(stream).await?;
     tls.read_exact(&mut token).await?;
     pass(&inner, token, Connected::Tls(Box::new(tls.into())))
 }

@@ -45,7 +45,7 @@ pub async fn connect_tcp(mut own: SocketAddr, target: SocketAddr) -> io::Result<
     socket.connect(target).await
 }
 
-pub(super) fn prepare(stream: TcpStream) -> io::Result<TcpStream> {
+pub fn prepare(stream: TcpStream) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
     // The kernel keeps no unsent data after the session has ended.
     SockRef::from(&stream).set_linger(Some(Duration::ZERO))?;
@@ -66,7 +66,7 @@ pub(super) fn descriptors_max() -> usize {
 }
 
 /// The right to one connection. All of them use at most a quarter of the file descriptors.
-pub(super) struct Place {
+pub struct Place {
     _share: Held,
 }
 

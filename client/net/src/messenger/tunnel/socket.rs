@@ -67,9 +67,9 @@ impl State {
 }
 
 impl Socket {
-    pub fn new(stream: TcpStream) -> io::Result<Arc<Socket>> {
+    pub fn new(stream: TcpStream, peer: SocketAddr) -> io::Result<Arc<Socket>> {
         stream.set_nodelay(true)?;
-        let (peer, (stream, writer)) = (stream.peer_addr()?, stream.into_split());
+        let (stream, writer) = stream.into_split();
         let state = State { stream, received: BytesMut::new(), unsent: BytesMut::new() };
         Ok(Arc::new(Socket {
             state: state.into(),

@@ -66,20 +66,26 @@ pub(super) fn unrepaired_pg(map: &OsdMap, memory: &Memory, isolated: OsdId) -> O
     })
 }
 
-/// Why one of the OSD's PGs cannot spare it now.
-pub(super) fn objection(now: Instant, map: &OsdMap, memory: &Memory, osd: OsdId) -> Option<String> {
+/// Why one of their PGs cannot spare these OSDs now.
+pub(super) fn objection(
+    now: Instant,
+    map: &OsdMap,
+    memory: &Memory,
+    osds: &[OsdId],
+) -> Option<String> {
     map.pgs().find_map(|pg| {
         let (place, pool) = (map.pg(pg)?, map.pool(pg.pool)?);
         if let Some(shards) = memory.shards(now, map, pg) {
             return shards
-                .need(1, |id| id == osd)
+                .need(1, |id| osds.contains(&id))
                 .then(|| format!("pg {pg} might have no spare shard"));
         }
-        if !place.acting.contains(&osd) || mutant!(SlowOsdNotSpared) {
+        let staying: usize = place.acting.iter().filter(|osd| !osds.contains(osd)).count();
+        if staying == place.acting.len() || mutant!(SlowOsdNotSpared) {
             return None;
         }
         let least = replicas_min(pool);
-        if place.acting.len() <= least {
+        if staying < least {
             return Some(format!("pg {pg} would have fewer than {least} replicas"));
         }
         let is_degraded = memory.pgs.get(&pg).is_some_and(|report| report.has_state("degraded"));
