@@ -219,6 +219,7 @@ impl Pg {
     pub(crate) fn coding_forget(&mut self, op: u64) {
         self.coding.stalls.remove(&op);
         self.coding.postponed.remove(&op);
+        self.coding.reconfirmed.remove(&op);
         self.end_upload(Owner::Op(op));
     }
 

@@ -79,7 +79,10 @@ impl Nearest {
             .filter(|osd| !self.silent.contains_key(osd))
             .min_by_key(|osd| distance(osd))?;
         let is_nearer: bool = distance(nearest) < distance(primary);
-        (is_nearer && map.pool(pg.pool)?.shard_pool().is_none()).then_some(*nearest)
+        let pool = map.pool(pg.pool)?;
+        let needs_primary =
+            pool.shard_pool().is_some() || pool.has_option(nacre_maps::Pool::CONFIRM_READS);
+        (is_nearer && !needs_primary).then_some(*nearest)
     }
 
     fn measure(&self, map: &OsdMap) -> BTreeMap<OsdId, u32> {

@@ -52,6 +52,7 @@ mutants! {
     MinSizeIgnored "min-size-ignored" "writes are accepted by fewer members than min_size",
     ReadsUncommitted "reads-uncommitted" "a read does not wait for the write before it to commit",
     LeaseIgnored "lease-ignored" "a primary reads without a lease of its members",
+    ReadUnconfirmed "read-unconfirmed" "a pool that confirms its reads trusts a promise from before the read",
     PriorLeaseIgnored "prior-lease-ignored" "a new primary does not wait out the old one's lease",
     LeaseForgottenAtRestart "lease-forgotten-at-restart" "an OSD forgets at a restart that it had granted leases",
     // Peering.

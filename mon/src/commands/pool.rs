@@ -33,6 +33,7 @@ const PG_NUM_DEFAULT_MAX: u64 = 1024;
 const FREE_OPTIONS: &[(&str, &str)] = &[
     ("nodelete", "bool"),
     ("nosizechange", "bool"),
+    (Pool::CONFIRM_READS, "bool"),
     ("noscrub", "bool"),
     ("nodeep-scrub", "bool"),
     ("bulk", "bool"),
@@ -485,6 +486,9 @@ pub(super) fn set(
                     )));
                 }
             };
+            if other == Pool::CONFIRM_READS && value == "true" {
+                require_finished(draft, Feature::ConfirmedReads, "confirming reads")?;
+            }
             if other == "bulk" && value == "true" {
                 require_finished(draft, Feature::PgSplit, "the autoscaler")?;
             }

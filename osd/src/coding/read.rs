@@ -343,6 +343,18 @@ impl Pg {
         op: u64,
         head: &ObjectId,
     ) -> bool {
+        // The lease that `stall` has relied on may have outlasted a stopped clock. A successor that
+        // has deleted the shards would keep a confirmation from now on away.
+        if matches!(self.coding.stalls.get(&op), Some(Stall::Failed(_)))
+            && self.confirms_reads(&ctx.map)
+            && let Some(read) = self.pipeline.get_mut(op).filter(|op| !op.write)
+            && self.coding.reconfirmed.insert(op)
+        {
+            read.received = ctx.now;
+            self.pipeline.queue_of(head).waiting.push_front(op);
+            return true;
+        }
+
         let no_wait = self.pipeline.get(op).is_some_and(|op| op.message.no_wait);
         match self.coding.stalls.get(&op) {
             None => return false,

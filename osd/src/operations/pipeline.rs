@@ -116,7 +116,7 @@ impl Pg {
                 self.pipeline.leave_queue(head, id);
                 continue;
             };
-            let (write, no_wait) = (op.write, op.message.no_wait);
+            let (write, no_wait, arrival) = (op.write, op.message.no_wait, op.received);
             let drains_reads = write || self.watch.saves.unsaved.contains_key(head);
             let wait = if executing || (drains_reads && readers > 0) {
                 Some(Needs::EarlierOperations)
@@ -128,6 +128,8 @@ impl Pg {
                 Some(Needs::EarlierWrites)
             } else if let Err(reason) = self.gate(ctx, write) {
                 Some(reason)
+            } else if !write && let Some(needs) = self.confirmation_wait(&ctx.map, arrival) {
+                Some(needs)
             } else if let Some(needs) = self.coding_wait(ctx, id) {
                 Some(needs)
             } else {

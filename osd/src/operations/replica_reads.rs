@@ -95,6 +95,9 @@ impl Pg {
         if ctx.map.pool(self.id.pool).is_none_or(|pool| pool.shard_pool().is_some()) {
             return Some("the pool is erasure-coded: ask the primary");
         }
+        if self.confirms_reads(&ctx.map) {
+            return Some("the pool confirms its reads: ask the primary");
+        }
         let (epoch, end) = self.replica_reads.barrier;
         if (op.sent_in > epoch || self.log.head() < end) && !mutant!(ReplicaPassesFence) {
             return Some("this replica may lack writes from before the last map: ask the primary");

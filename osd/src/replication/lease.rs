@@ -10,6 +10,10 @@
 //! interval waits for it in the same way. The primary gives its own only while it could serve the
 //! reads itself, and all copies are whole. A request without a duration gives a lease up.
 //!
+//! A pool with `confirm_reads` does not rely on the duration, which a stopped clock stretches. Each
+//! read waits for promises that were requested after it arrived. A later interval must have heard
+//! one of the members, which then promises no more, so none had served when the read arrived.
+//!
 //! A member promises only once it has recorded the interval, and with it whom it promises to: so
 //! after a restart it knows who may hold a promise of it, if not until when.
 
@@ -17,8 +21,8 @@ use crate::pg::state::lease::Promise;
 use crate::pg::{Pg, PgContext, State};
 use crate::token::PgPurpose;
 use nacre_extension::Served;
-use nacre_maps::OsdMap;
-use nacre_types::{EVersion, Epoch, Instant, OsdId, mutant};
+use nacre_maps::{OsdMap, Pool};
+use nacre_types::{EVersion, Epoch, Instant, Needs, OsdId, mutant};
 use nacre_wire::Transaction;
 use nacre_wire::messages::PgInterval;
 use std::collections::BTreeMap;
@@ -30,6 +34,7 @@ impl Pg {
     pub(crate) fn renew_lease(&mut self, ctx: &mut PgContext<'_>) {
         let period = ctx.config.tunables.lease_interval.as_nanos() as u64;
         self.lease.renew_at(Instant((ctx.now.0 / period + 1) * period));
+        self.lease.note_request(ctx.now);
         for &osd in self.members.acting.iter().filter(|&&osd| osd != self.me) {
             ctx.requests.leases.entry(osd).or_default().push(self.told_interval());
         }
@@ -100,6 +105,7 @@ impl Pg {
     fn may_share_reads(&self, ctx: &PgContext<'_>) -> bool {
         let is_whole = |osd: &OsdId| self.peers.get(osd).is_none_or(|peer| peer.missing.is_empty());
         self.gate(ctx, false).is_ok()
+            && !self.confirms_reads(&ctx.map)
             && self.missing.is_empty()
             && self.replicas().iter().all(is_whole)
             && self.scrub.errors() == 0
@@ -157,9 +163,29 @@ impl Pg {
         }
         let had = self.may_serve_reads(ctx);
         self.lease.acknowledge(from, Instant(sent_ns).min(ctx.now));
-        if !had && self.may_serve_reads(ctx) {
+        let is_awaited: bool = !self.pipeline.is_empty() && self.confirms_reads(&ctx.map);
+        if (!had || is_awaited) && self.may_serve_reads(ctx) {
             ctx.requests.kick.insert(self.id);
         }
+    }
+
+    pub(crate) fn confirms_reads(&self, map: &OsdMap) -> bool {
+        map.pool(self.id.pool).is_some_and(|pool| pool.has_option(Pool::CONFIRM_READS))
+    }
+
+    /// The members whose confirmation a read that arrived at `arrival` still waits for.
+    pub(crate) fn confirmation_wait(&mut self, map: &OsdMap, arrival: Instant) -> Option<Needs> {
+        if !self.confirms_reads(map) {
+            return None;
+        }
+        let lacks = |osd: &OsdId| *osd != self.me && !self.lease.is_confirmed(*osd, arrival);
+        let lacking: Vec<OsdId> = self.members.acting.iter().copied().filter(lacks).collect();
+        if lacking.is_empty() {
+            return None;
+        }
+
+        self.lease.request_after(arrival);
+        Some(Needs::Lease(lacking))
     }
 
     pub(crate) fn may_serve_reads(&self, ctx: &PgContext<'_>) -> bool {
@@ -184,10 +210,11 @@ impl Pg {
     }
 
     /// Whether this OSD would serve reads of the PG at that instant of its clock: never two at
-    /// once, says I6.
+    /// once, says I6. In a pool that confirms its reads, the clock alone never allows one.
     pub fn serves_reads_at(&self, now: Instant, map: &OsdMap, duration: Duration) -> bool {
         self.is_primary()
             && self.is_active()
+            && !self.confirms_reads(map)
             && self.has_min_size(map)
             && self.prior_lease_end(now).is_none()
             && self.has_lease(now, duration)

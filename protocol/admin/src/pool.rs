@@ -110,6 +110,7 @@ impl Pool {
         let option = || self.options.get(name).map(|value| value.as_str().into());
         let default = || match var {
             "erasure" | "compression_mode" => Some("none".into()),
+            "confirm_reads" => Some("false".into()),
             "compression_algorithm" => Some("lz4".into()),
             _ => None,
         };

@@ -113,6 +113,10 @@ impl Pool {
         self.options.get(name).is_some_and(|value| value == "true")
     }
 
+    /// The option with which each read waits for a reply from all acting OSDs.
+    #[doc(hidden)]
+    pub const CONFIRM_READS: &str = "confirm_reads";
+
     /// The option that turns compression on.
     #[doc(hidden)]
     pub const COMPRESSION_MODE: &str = "compression_mode";

@@ -304,7 +304,7 @@ impl<N: Node> World<N> {
             _ if most == 0 => 0,
             _ => self.clock_rng.range(0, 2 * self.drift_ppm_max + 1) as i64 - most,
         };
-        NodeClock { started: self.now, drift_ppm }
+        NodeClock { started: self.now, drift_ppm, ..NodeClock::default() }
     }
 
     /// Takes a node out of the world: its process is dead.
@@ -340,6 +340,15 @@ impl<N: Node> World<N> {
             self.trace.note(self.now, format_args!("{id} pauses for {duration:?}"));
         }
         self.retime(id);
+    }
+
+    /// Pauses a node with its monotonic clock stopped. Each run of a node can be frozen once.
+    pub fn freeze(&mut self, id: NodeId, duration: Duration) {
+        if let Some(slot) = self.nodes.get_mut(&id) {
+            assert!(slot.clock.stop.1.is_zero(), "{id} was frozen before");
+            slot.clock.stop = (self.now, duration);
+        }
+        self.pause(id, duration);
     }
 
     /// Ends the run as failed. Only the first reason is kept.

@@ -113,6 +113,8 @@ features! {
     4 LeaseBarrier "Taking over images from dead clients without the blocklist, and snapshots of their images"
     #[doc(hidden)]
     4 SlowLinks "Detecting links that are slow or lose packets, and isolating their host"
+    #[doc(hidden)]
+    4 ConfirmedReads "Pools that confirm each read with the other replicas, and trust no lease"
 }
 
 #[cfg(test)]

@@ -41,6 +41,8 @@ pub(crate) struct Coding {
     pub usual_read: Duration,
     /// The operations whose read of shards has failed.
     pub stalls: BTreeMap<u64, Stall>,
+    /// The reads that were confirmed a second time, because they had found too few shards.
+    pub reconfirmed: BTreeSet<u64>,
 
     /// The shards of these are pinned: they are not deleted, although no map may name them yet.
     pub uploads: BTreeMap<Owner, Upload>,

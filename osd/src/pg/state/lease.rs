@@ -16,6 +16,8 @@ pub struct Lease {
     /// Primary: when the newest lease that each member has acknowledged was sent.
     acked: BTreeMap<OsdId, Instant>,
     next_renewal: Instant,
+    /// Primary: when it last asked the members in this interval.
+    last_request: Instant,
     /// Primary of a new interval: what members promised in earlier ones, and to whom.
     prior: BTreeMap<OsdId, Vec<Promise>>,
     /// No promise in `prior` ends later.
@@ -88,6 +90,7 @@ impl Lease {
             promise.join(&mut self.granted);
         }
         self.next_renewal = Instant::ZERO;
+        self.last_request = Instant::ZERO;
         self.granted.retain(|promise| promise.end > now);
     }
 
@@ -172,6 +175,24 @@ impl Lease {
     /// Primary: sets when members are next to be asked for a lease.
     pub fn renew_at(&mut self, at: Instant) {
         self.next_renewal = at;
+    }
+
+    /// Primary: notes that the members are being asked.
+    pub(crate) fn note_request(&mut self, now: Instant) {
+        self.last_request = now;
+    }
+
+    /// Primary: has the members asked soon, unless they have been since `arrival`. A request of that
+    /// very instant may have left earlier, so it does not count.
+    pub(crate) fn request_after(&mut self, arrival: Instant) {
+        if self.last_request <= arrival {
+            self.next_renewal = self.next_renewal.min(arrival + Duration::from_nanos(1));
+        }
+    }
+
+    /// Whether a member has answered a request that was sent after `arrival`.
+    pub(crate) fn is_confirmed(&self, member: OsdId, arrival: Instant) -> bool {
+        self.acked.get(&member).is_some_and(|&sent| sent > arrival || mutant!(ReadUnconfirmed))
     }
 
     /// Primary: a member promises what it was asked for at that time.

@@ -55,6 +55,9 @@ pub fn way(bug: Mutant) -> Way {
         Mutant::MonmapIgnored => {
             Way::Scenario(include_str!("../../../scenarios/f10-rival-quorum.txt"))
         }
+        Mutant::ReadUnconfirmed => {
+            Way::Scenario(include_str!("../../../scenarios/f20-stopped-clock.txt"))
+        }
         Mutant::PriorLeaseIgnored => Way::Scenario(include_str!("prior-lease.txt")),
         Mutant::LeaseForgottenAtRestart => Way::Scenario(include_str!("lease-forgotten.txt")),
         Mutant::BarrierIgnored => {

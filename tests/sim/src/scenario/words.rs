@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! pause NODE SECONDS | stop NODE               not scheduled for a while | ends in order
+//! freeze NODE SECONDS                          paused, with its monotonic clock stopped
 //! everything crashes|powers|starts             all daemons in one tick
 //! power NODE after N writes                    at that write boundary of its disk
 //! hold NODE                                    its disk answers nothing any more, until it is
@@ -103,6 +104,10 @@ impl Scenario {
             ["pause", node, time] => {
                 let node = self.node(node)?;
                 self.cluster.world.pause(node, seconds(time)?);
+            }
+            ["freeze", node, time] => {
+                let node = self.node(node)?;
+                self.cluster.world.freeze(node, seconds(time)?);
             }
             ["stop", node] => {
                 let node = self.node(node)?;
