@@ -319,6 +319,7 @@ fn every_code_is_named_by_a_test_that_raises_it() {
         include_str!("schedules.rs"),
         include_str!("servers.rs"),
         include_str!("slow_disks.rs"),
+        include_str!("slow_links.rs"),
         include_str!("subvolumes.rs"),
     ];
     for code in health_codes::ALL {

@@ -28,7 +28,9 @@ const DELAYED: LinkSample = LinkSample { rtt_us: Some(50_000), ..SOUND };
 fn world(hosts: &[&str]) -> World {
     let mut world = World::at_level(1, 1, Level::NEWEST);
     world.elect();
-    hosts.iter().for_each(|host| drop(world.add_osd(host)));
+    for host in hosts {
+        world.add_osd(host);
+    }
     world.ok(json!({"prefix": "osd pool create", "pool": "p", "pg_num": 16}));
     world
 }
