@@ -114,6 +114,17 @@ fn saturation_a_slow_network_and_rare_loss_are_no_faults() {
 }
 
 #[test]
+fn slow_probes_between_bursts_of_traffic_do_not_add_up() {
+    let queued = LinkSample { rtt_us: Some(80_000), ..SLOW };
+    let world = &mut world(&HOSTS);
+    for _ in 0..5 {
+        run_busy(world, 6, 100, port(1, queued));
+        assert_eq!(check(world, "LINK_SLOW"), "");
+        run_busy(world, 2, 250, port(1, queued));
+    }
+}
+
+#[test]
 fn loss_counts_under_traffic_that_is_far_below_the_speed_of_the_link() {
     let world = &mut world(&HOSTS);
     assert_eq!(run_busy(world, 20, 200, port(1, LOSSY)), [2, 3]);

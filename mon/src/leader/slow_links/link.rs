@@ -29,6 +29,14 @@ impl Series {
         self.0.truncate(SECONDS);
     }
 
+    /// Drops the bad values, unless they are a complete proof. Under a load that comes and goes, those
+    /// of its edges would otherwise add up to one.
+    fn interrupt(&mut self, is_bad: impl Fn(u32) -> bool) {
+        if self.newest(SECONDS).filter(|&value| is_bad(value)).count() < SECONDS {
+            self.0.retain(|(_, value)| !is_bad(*value));
+        }
+    }
+
     fn newest(&self, count: usize) -> impl Iterator<Item = u32> {
         self.0.iter().take(count).map(|(_, value)| *value)
     }
@@ -69,16 +77,22 @@ impl Link {
 
         // A host that moves this much has no slow port, and its trains only wait behind its traffic.
         let is_busy: bool = traffic_mbit >= LinkSample::SLOW_MBIT;
-        if let Some(mbit) = sample.speed_mbit.filter(|&it| !is_busy || it >= LinkSample::SLOW_MBIT)
-        {
+        let is_slow = |mbit: u32| mbit < LinkSample::SLOW_MBIT;
+        if is_busy {
+            self.speeds_mbit.interrupt(is_slow);
+        }
+        if let Some(mbit) = sample.speed_mbit.filter(|&it| !is_busy || !is_slow(it)) {
             self.speeds_mbit.push(second, mbit, u32::max);
         }
 
         // The queues of a sound link fill up and overflow, if the traffic is near its speed.
         let speed_mbit: u32 = self.speeds_mbit.newest(SECONDS).max().unwrap_or(0);
         let is_saturated: bool = is_busy && traffic_mbit >= speed_mbit / 2;
-        if let Some(us) = sample.rtt_us.filter(|&it| !is_saturated || it < LinkSample::SLOW_RTT_US)
-        {
+        let is_delayed = |us: u32| us >= LinkSample::SLOW_RTT_US;
+        if is_saturated {
+            self.rtts_us.interrupt(is_delayed);
+        }
+        if let Some(us) = sample.rtt_us.filter(|&it| !is_saturated || !is_delayed(it)) {
             self.rtts_us.push(second, us, u32::min);
         }
 
