@@ -52,7 +52,6 @@ mutants! {
     MinSizeIgnored "min-size-ignored" "writes are accepted by fewer members than min_size",
     ReadsUncommitted "reads-uncommitted" "a read does not wait for the write before it to commit",
     LeaseIgnored "lease-ignored" "a primary reads without a lease of its members",
-    ReadUnconfirmed "read-unconfirmed" "a pool that confirms its reads trusts a promise from before the read",
     PriorLeaseIgnored "prior-lease-ignored" "a new primary does not wait out the old one's lease",
     LeaseForgottenAtRestart "lease-forgotten-at-restart" "an OSD forgets at a restart that it had granted leases",
     // Peering.
@@ -175,7 +174,6 @@ mutants! {
     SlowOsdNotSpared "slow-osd-not-spared" "a slow OSD is isolated although its PGs fall below min_size",
     SlowOsdKeptDown "slow-osd-kept-down" "a slow OSD stays isolated although a PG needs it",
     SlowProbesIgnored "slow-probes-ignored" "an isolated OSD is released while its disk is still slow",
-    WrongEndIsolated "wrong-end-isolated" "of the two ends of a slow link, the one with the sound port is isolated",
     // Levels.
     LevelUnchecked "level-unchecked" "a daemon below the cluster's level is given maps",
     SuperblockUnmarked "superblock-unmarked" "an OSD stores maps of a new level on a device that the old release opens",
@@ -386,6 +384,10 @@ mutants! {
     BarrierUnconfirmed "barrier-unconfirmed" "an owner writes past a lease barrier without renewing its lock",
     #[cfg(feature = "mutants")]
     MissedSnapshotIgnored "missed-snapshot-ignored" "an owner that returns writes without the snapshots that it has missed",
+    #[cfg(feature = "mutants")]
+    ReadUnconfirmed "read-unconfirmed" "a pool that confirms its reads trusts a promise from before the read",
+    #[cfg(feature = "mutants")]
+    WrongEndIsolated "wrong-end-isolated" "of the two ends of a slow link, the one with the sound port is isolated",
 }
 
 /// Whether this is the bug that runs.
