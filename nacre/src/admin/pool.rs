@@ -20,7 +20,7 @@ pub enum PoolCommand {
         /// Pool name.
         pool: String,
         /// One of size, min_size, pg_num, bulk, rule, quota_max_bytes, quota_max_objects, nodelete,
-        /// nosizechange, noscrub, nodeep-scrub, recovery_priority (-10 to 10), and, in seconds, scrub_min_interval,
+        /// nosizechange, confirm_reads, noscrub, nodeep-scrub, recovery_priority (-10 to 10), and, in seconds, scrub_min_interval,
         /// scrub_max_interval and deep_scrub_interval. For erasure coding: erasure, erasure_rule,
         /// erasure_idle_seconds and erasure_min_bytes. For compression: compression_mode (none,
         /// aggressive or force) and compression_algorithm (lz4 or zstd).
