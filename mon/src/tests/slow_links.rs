@@ -104,6 +104,8 @@ fn saturation_a_slow_network_and_rare_loss_are_no_faults() {
     let congested = LinkSample { losses: 3, rtt_us: Some(80_000), ..SLOW };
     let world = &mut world(&HOSTS);
     run(world, 15, |_, _| SOUND);
+    run_busy(world, 20, 200, port(1, DELAYED));
+    assert_eq!(check(world, "LINK_SLOW"), "");
     run_busy(world, 30, 800, port(1, congested));
     assert_eq!(check(world, "LINK_SLOW"), "");
 

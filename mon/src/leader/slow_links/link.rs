@@ -85,18 +85,19 @@ impl Link {
             self.speeds_mbit.push(second, mbit, u32::max);
         }
 
-        // The queues of a sound link fill up and overflow, if the traffic is near its speed.
-        let speed_mbit: u32 = self.speeds_mbit.newest(SECONDS).max().unwrap_or(0);
-        let is_saturated: bool = is_busy && traffic_mbit >= speed_mbit / 2;
+        // Bursts keep a queue standing well before the mean traffic reaches the link's speed.
         let is_delayed = |us: u32| us >= LinkSample::SLOW_RTT_US;
-        if is_saturated {
+        if is_busy {
             self.rtts_us.interrupt(is_delayed);
         }
-        if let Some(us) = sample.rtt_us.filter(|&it| !is_saturated || !is_delayed(it)) {
+        if let Some(us) = sample.rtt_us.filter(|&it| !is_busy || !is_delayed(it)) {
             self.rtts_us.push(second, us, u32::min);
         }
 
-        // A lossy link is cleared only by probes, or the traffic that its isolation frees would do it.
+        // The queues of a sound link overflow, if the traffic is near its speed. A lossy link is
+        // cleared only by probes, or the traffic that its isolation frees would do it.
+        let speed_mbit: u32 = self.speeds_mbit.newest(SECONDS).max().unwrap_or(0);
+        let is_saturated: bool = is_busy && traffic_mbit >= speed_mbit / 2;
         if is_saturated && !self.is_lossy {
             return;
         }
