@@ -77,7 +77,7 @@ impl Messenger {
         peers.dedup();
 
         // Clients begin at different peers, so that one does not relay for all.
-        let first = std::process::id() as usize;
+        let first = crate::client::random().unwrap_or(0) as usize;
         let turn =
             last.and_then(|relay| peers.binary_search(&relay.via).ok()).map_or(first, |at| at + 1);
         if let Some(&via) = turn.checked_rem(peers.len()).map(|at| &peers[at])
@@ -113,7 +113,9 @@ pub(super) async fn reach(
     let relayed = async {
         let address: &str = session.address();
         let steps = dial_through(inner, (via, &via_address), (osd, address));
-        let dialed: Dialed = timeout(inner.config.handshake_timeout, steps).await.ok()?.ok()?;
+        let dialed = timeout(inner.config.handshake_timeout, steps).await.map_err(Error::from);
+        let report = |why: &Error| tracing::debug!("{via} does not relay to {osd}: {why}");
+        let dialed: Dialed = dialed.flatten().inspect_err(report).ok()?;
         inner.log.warn(|| {
             format!("{osd} at {address} is reached only through {via}: check the network")
         });

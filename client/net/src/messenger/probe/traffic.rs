@@ -19,7 +19,8 @@ struct Counts {
 
 #[derive(Default)]
 pub(super) struct Traffic {
-    reading: Option<JoinHandle<Counts>>,
+    reading: Option<JoinHandle<Option<Counts>>>,
+    next_reading: Option<Instant>,
     last: Option<Counts>,
     recent_mbit: [u32; PERIODS],
 }
@@ -27,17 +28,23 @@ pub(super) struct Traffic {
 impl Traffic {
     /// The recent peak of the busiest interface. Which one carries a link is not looked up: behind
     /// a bridge or a VLAN, the port also has traffic that the link's own interface does not count.
+    ///
+    /// A host whose traffic is unknown counts as saturated, because it must not be blamed for it.
     pub fn peak_mbit(&mut self, now: Instant) -> u32 {
         if let Some(counts) = self.reading.as_mut().and_then(|task| task.now_or_never()) {
             self.reading = None;
-            counts.into_iter().for_each(|counts| self.add(counts));
+            match counts.ok().flatten() {
+                Some(counts) => self.add(counts),
+                None => self.recent_mbit = [u32::MAX; PERIODS],
+            }
         }
 
         // Some drivers ask their hardware for the counts, which must not stall the reactor.
-        if self.reading.is_none() && self.last.as_ref().is_none_or(|last| now >= last.at + PERIOD) {
+        if self.reading.is_none() && self.next_reading.is_none_or(|at| now >= at) {
+            self.next_reading = Some(now + PERIOD);
             self.reading = Some(tokio::task::spawn_blocking(|| {
-                let table = std::fs::read_to_string("/proc/self/net/dev").unwrap_or_default();
-                parse(Instant::now(), &table)
+                let table = std::fs::read_to_string("/proc/self/net/dev").ok()?;
+                Some(parse(Instant::now(), &table))
             }));
         }
         self.recent_mbit.into_iter().max().unwrap_or(0)
