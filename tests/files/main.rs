@@ -18,6 +18,7 @@ mod scrub;
 mod snapshot_control;
 mod snapshots;
 mod stalled_callers;
+mod strict;
 mod subvolumes;
 mod two_mounts;
 mod write_behind;

@@ -119,6 +119,10 @@ impl FileSystem for Served {
         Features { acls: true, idmapped: true, by_handle: true, ..Features::default() }
     }
 
+    fn maps_uncached_files(&self) -> bool {
+        !self.mappings.is_cache_bypassed.get()
+    }
+
     fn root(&self) -> u64 {
         self.root
     }

@@ -58,6 +58,12 @@ pub trait FileSystem: 'static {
         Features::default()
     }
 
+    /// Whether a file that bypasses the page cache may still have shared mappings, which use it.
+    #[doc(hidden)]
+    fn maps_uncached_files(&self) -> bool {
+        true
+    }
+
     /// The directory that is mounted, if that is not the node
     /// [`ROOT`](crate::protocol::ROOT). The server swaps the two numbers.
     fn root(&self) -> u64 {

@@ -281,7 +281,10 @@ impl<F: FileSystem> Server<F> {
     fn answer_at_once(&self, request: Request) -> Option<Request> {
         match &request.operation {
             Operation::Init(init) => {
-                let answer = agree(*init, self.files.features());
+                let refused =
+                    if self.files.maps_uncached_files() { 0 } else { DIRECT_IO_ALLOW_MMAP };
+                let offered = Init { flags: init.flags & !refused, ..*init };
+                let answer = agree(offered, self.files.features());
                 self.answer(
                     request.unique,
                     answer.map(|reply| Bytes::copy_from_slice(&reply.encode())),

@@ -75,6 +75,10 @@ pub struct MountArgs {
     /// Do not let the kernel cache names, attributes and listings. Repeated lookups are much slower.
     #[arg(long)]
     no_metadata_cache: bool,
+    /// Let the kernel cache neither data nor metadata, and refuse shared mappings. Small reads and
+    /// writes are much slower.
+    #[arg(long, conflicts_with = "write_behind")]
+    strict: bool,
     /// Honour setuid and setgid bits and device files. The default is nosuid,nodev.
     #[arg(long)]
     suid_dev: bool,
@@ -238,6 +242,9 @@ impl MountArgs {
             let (root, device) =
                 mounted.with_context(|| format!("cannot mount on {}", self.dir.display()))?;
             let served = Rc::new(Served::subdirectory(session.files.clone(), root));
+            if self.strict {
+                served.bypass_page_cache();
+            }
             let pages = served.page_cache(Notifier::new(device.as_fd())?);
             session.files.set_page_cache(pages.clone());
             let watchdog = Watchdog::start(&self.dir);
@@ -259,7 +266,7 @@ impl MountArgs {
                 });
             });
             let names = Notifier::new(device.as_fd())?;
-            if !self.no_metadata_cache
+            if !(self.no_metadata_cache || self.strict)
                 && let Some(kernel) = Invalidator::new(device.as_fd(), names, root)?
             {
                 served.cache_metadata(kernel);

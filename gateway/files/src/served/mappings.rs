@@ -5,7 +5,7 @@ use crate::Pages;
 use crate::open_files::OpenFile;
 use nacre_client::fs::PageCache;
 use nacre_fuse::{Notifier, WriteBackBarrier, direct_io_misses_mappings};
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::ops::Range;
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
@@ -13,11 +13,17 @@ use std::rc::{Rc, Weak};
 pub(super) struct Mappings {
     pub(super) barrier: OnceCell<Rc<WriteBackBarrier>>,
     are_missed_by_direct_io: bool,
+    /// No file uses the page cache, so the kernel refuses shared mappings.
+    pub(super) is_cache_bypassed: Cell<bool>,
 }
 
 impl Default for Mappings {
     fn default() -> Mappings {
-        Mappings { barrier: OnceCell::new(), are_missed_by_direct_io: direct_io_misses_mappings() }
+        Mappings {
+            barrier: OnceCell::new(),
+            are_missed_by_direct_io: direct_io_misses_mappings(),
+            is_cache_bypassed: Cell::new(false),
+        }
     }
 }
 
@@ -63,6 +69,12 @@ impl Served {
         };
         let barrier = self.mappings.barrier.get_or_init(|| barrier).clone();
         Rc::new(AwaitedPages { pages: Pages(notifier), barrier, served: Rc::downgrade(self) })
+    }
+
+    /// Has the kernel pass on every read and write. Call this before the mount is served.
+    #[doc(hidden)]
+    pub fn bypass_page_cache(&self) {
+        self.mappings.is_cache_bypassed.set(true);
     }
 
     /// Writes back what mappings have stored, before I/O on a file that bypasses the cache.

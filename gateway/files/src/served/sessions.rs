@@ -146,7 +146,8 @@ impl Served {
     /// Completes the opening of a file.
     pub(super) async fn add_file(&self, file: OpenFile) -> Answer<Opened> {
         let (ino, flags) = (file.ino, file.flags);
-        let opened = self.open_files.add(file).await?;
+        let mut opened = self.open_files.add(file).await?;
+        opened.direct_io |= self.mappings.is_cache_bypassed.get();
         self.save(|saved| saved.opened(&self.files(), Kind::File, opened.handle, ino, flags));
         Ok(opened)
     }

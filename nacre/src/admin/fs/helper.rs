@@ -84,6 +84,7 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             None if option == "dirsync" => after.push("--dirsync"),
             None if option == "write_behind" => after.push("--write-behind"),
             None if option == "no_metadata_cache" => after.push("--no-metadata-cache"),
+            None if option == "strict" => after.push("--strict"),
             None if option == "wait_only" => after.push("--wait-only"),
             None if option == "noexec" => after.push("--noexec"),
             None if option == "nosuid" => after.push("--nosuid"),
@@ -95,7 +96,7 @@ fn translate(arguments: &[String]) -> anyhow::Result<Option<Vec<String>>> {
             _ => bail!(
                 "'{option}' is not a Nacre mount option: the options are credential=FILE, \
                  subvolume=NAME, path=/SUB/DIR, log=FILE, timeout=SECONDS, ro, noexec, dirsync, \
-                 snapdirname=NAME, write_behind, no_metadata_cache, suid_dev and wait_only"
+                 snapdirname=NAME, write_behind, no_metadata_cache, strict, suid_dev and wait_only"
             ),
         }
     }
@@ -134,6 +135,7 @@ mod tests {
         assert_eq!(said("files /mnt -o suid_dev").unwrap(), "fs mount files /mnt --suid-dev");
         let behind = said("files /mnt -o write_behind").unwrap();
         assert_eq!(behind, "fs mount files /mnt --write-behind");
+        assert_eq!(said("files /mnt -o strict").unwrap(), "fs mount files /mnt --strict");
         let waiting = said("files /mnt -o wait_only").unwrap();
         assert_eq!(waiting, "fs mount files /mnt --wait-only");
         let part = said("files /mnt -o subvolume=web,path=/a/b").unwrap();
