@@ -9,6 +9,7 @@
 
 mod activate;
 mod choose_acting;
+mod doubt;
 mod get_info;
 mod get_log;
 mod get_missing;

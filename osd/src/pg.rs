@@ -91,6 +91,8 @@ pub struct Pg {
     pub(crate) written_epoch: Epoch,
     /// The membership changed and is not written down yet.
     pub(crate) dirty: bool,
+    /// The start of the interval whose last write the store may have dropped.
+    pub(crate) doubted_start: Option<Epoch>,
     pub(crate) peering: Peering,
     pub(crate) lease: Lease,
     pub(crate) replica_reads: ReplicaReads,

@@ -103,6 +103,7 @@ impl Pg {
         child.log =
             if mutant!(SplitDropsDups) { self.log.without_dups() } else { self.log.clone() };
         child.missing = self.missing.clone();
+        child.doubted_start = self.doubted_start;
         (child.past, child.past_known) = (self.past.clone(), self.past_known);
         if !mutant!(SplitDropsLease) {
             child.lease = self.lease.clone();

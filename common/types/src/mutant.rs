@@ -388,6 +388,8 @@ mutants! {
     ReadUnconfirmed "read-unconfirmed" "a pool that confirms its reads trusts a promise from before the read",
     #[cfg(feature = "mutants")]
     WrongEndIsolated "wrong-end-isolated" "of the two ends of a slow link, the one with the sound port is isolated",
+    #[cfg(feature = "mutants")]
+    DamageTakenForTear "damage-taken-for-tear" "a copy whose last write was unreadable answers alone for its interval",
 }
 
 /// Whether this is the bug that runs.

@@ -3,7 +3,9 @@
 use crate::pg::shared::Task;
 use crate::pg::{Pg, PgContext, State};
 use crate::token::{PgPurpose, PgRows};
+use nacre_extension::receive;
 use nacre_store::StoreError;
+use nacre_types::EntityKind::Osd;
 use nacre_types::{Epoch, Instant, OsdId};
 use nacre_wire::messages::{LogLevel, PgRemove};
 use nacre_wire::{Data, Message, Packet};
@@ -50,7 +52,11 @@ impl Pg {
         }
         match packet.message {
             Message::PgQuery(m) => self.on_query(ctx, from, m),
-            Message::PgNotify(m) => self.on_notify(ctx, from, m),
+            Message::PgNotify(ref m) => {
+                // The OSD has checked the extensions when the packet arrived.
+                let found = receive(&packet.message, &packet.data, Osd, Osd).unwrap_or_default();
+                self.on_notify(ctx, from, m.clone(), found.get().copied());
+            }
             Message::PgLogRequest(m) => self.on_log_request(ctx, from, m),
             Message::PgLog(m) => self.on_log(ctx, from, m),
             Message::PgActivate(m) => self.on_activate(ctx, from, m),

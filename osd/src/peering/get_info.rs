@@ -3,6 +3,7 @@
 use super::{PriorSet, member::heard, prior_set::Witness};
 use crate::log::{Info, PastIntervals};
 use crate::pg::{Pg, PgContext, PgPeer, State};
+use nacre_extension::DoubtfulLog;
 use nacre_maps::OsdMap;
 use nacre_types::{EVersion, Epoch, Needs, OsdId};
 use nacre_wire::messages::{LogLevel, PgNotify, PgQuery};
@@ -35,13 +36,15 @@ impl Pg {
             self.peers.iter().map(|(&osd, peer)| (osd, Witness::of(&peer.info, peer.store_since)));
         let own = (self.me, Witness::of(&self.info, ctx.store_since));
         let witnesses = peers.chain([own]).collect();
+        let mut doubts = self.peering.doubts.clone();
+        doubts.extend(self.doubted_start.map(|start| (self.me, start)));
         PriorSet::for_pool(
             (self.me, self.min_size(&ctx.map)),
             &ctx.map,
             &self.members,
             &self.past,
             &self.info.history,
-            &witnesses,
+            (&witnesses, &doubts),
         )
     }
 
@@ -78,7 +81,13 @@ impl Pg {
     }
 
     /// A copy's holder tells what it has, in this interval.
-    pub(crate) fn on_notify(&mut self, ctx: &mut PgContext<'_>, from: OsdId, notify: PgNotify) {
+    pub(crate) fn on_notify(
+        &mut self,
+        ctx: &mut PgContext<'_>,
+        from: OsdId,
+        notify: PgNotify,
+        doubt: Option<DoubtfulLog>,
+    ) {
         if !self.is_primary() || from == self.me {
             return;
         }
@@ -94,6 +103,7 @@ impl Pg {
         ctx.shared.fullness.heard(from, notify.used_permille);
         self.lease.note_prior(from, heard(ctx, &notify.leases));
         self.peering.history_unconfirmed.remove(&from);
+        self.peering.doubts.extend(doubt.map(|doubt| (from, Epoch(doubt.started))));
         let past = notify.past_known.then_some(&notify.past_intervals[..]);
         let learned = self.learn_history(ctx, &info, past);
         if self.is_active() || matches!(self.state(), State::Activating { .. }) {

@@ -31,8 +31,7 @@ impl Pg {
 
     pub(crate) fn notify_primary(&mut self, ctx: &mut PgContext<'_>) {
         if let Some(primary) = self.members.primary() {
-            let notify = self.notify(ctx);
-            self.send(ctx, primary, notify);
+            self.send_notify(ctx, primary);
         }
     }
 
@@ -54,8 +53,7 @@ impl Pg {
             self.past.prune(self.info.history.last_epoch_clean);
             self.persist_info(ctx);
         }
-        let notify = self.notify(ctx);
-        self.send(ctx, from, notify);
+        self.send_notify(ctx, from);
     }
 
     /// The primary makes this OSD a member of the interval.

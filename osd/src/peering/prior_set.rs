@@ -60,18 +60,20 @@ impl PriorSet {
         history: &History,
         heard: &BTreeMap<OsdId, Witness>,
     ) -> PriorSet {
-        PriorSet::for_pool((me, usize::MAX), map, members, past, history, heard)
+        PriorSet::for_pool((me, usize::MAX), map, members, past, history, (heard, &BTreeMap::new()))
     }
 
     /// An OSD that has restarted may have lost its last writes, with nobody left to tell. Unless the
     /// pool accepts a single copy, such witnesses count only if they are not outnumbered.
+    ///
+    /// `doubts` has the copies whose last write was unreadable, each with the start that it followed.
     pub(super) fn for_pool(
         (me, min_size): (OsdId, usize),
         map: &OsdMap,
         members: &Membership,
         past: &PastIntervals,
         history: &History,
-        heard: &BTreeMap<OsdId, Witness>,
+        (heard, doubts): (&BTreeMap<OsdId, Witness>, &BTreeMap<OsdId, Epoch>),
     ) -> PriorSet {
         let mut prior = PriorSet::default();
         let all = members.up.iter().chain(&members.acting).copied();
@@ -80,6 +82,7 @@ impl PriorSet {
         for interval in past.may_have_written(history.last_epoch_started) {
             let mut reachable = interval.last < started;
             let (mut needed, mut restarted) = (BTreeSet::new(), 0);
+            let mut has_sure_witness = mutant!(DamageTakenForTear);
             for &osd in &interval.acting {
                 // Purged: an explicit declaration that nobody needs it.
                 let Some(info) = map.osd(osd) else { continue };
@@ -95,16 +98,19 @@ impl PriorSet {
                 {
                     reachable |= info.up_from() <= interval.first;
                     restarted += 1;
+                    // An interval that the copy never started has acknowledged no write.
+                    has_sure_witness |= doubts.get(&osd).is_none_or(|&at| at < interval.first);
                 } else if info.lost_at() <= interval.first && !mutant!(DownIgnored) {
                     // Else declared lost after it could have taken writes: nobody waits for it.
                     needed.insert(osd);
                 }
             }
             let absent = needed.iter().filter_map(|&osd| map.osd(osd)).filter(|info| !info.up);
-            let is_enough = min_size == 1
-                || restarted >= absent.clone().count()
-                || absent.clone().any(|info| info.is_discarded())
-                || mutant!(LoneWitnessTrusted);
+            let is_majority =
+                min_size == 1 || restarted >= absent.clone().count() || mutant!(LoneWitnessTrusted);
+            let is_enough = has_sure_witness && is_majority
+                || absent.clone().next().is_none()
+                || absent.clone().any(|info| info.is_discarded());
             reachable |= restarted > 0 && is_enough;
             if !reachable && !needed.is_empty() {
                 prior.blocked_by.extend(needed);

@@ -65,6 +65,7 @@ impl Pg {
             past_known: false,
             written_epoch: Epoch::ZERO,
             dirty: true,
+            doubted_start: None,
             peering: Peering::new(now),
             lease: Lease::default(),
             replica_reads: Default::default(),
@@ -164,6 +165,7 @@ impl Pg {
         pg.log.void_foreign(id, pg.pg_num);
         pg.recount = store.meta_get(id, super::counts::ESTIMATED)?.map(|_| Default::default());
         pg.load_scrub_cursor(store)?;
+        pg.load_doubt(store)?;
         pg.lease = Lease::after_restart(now, lease, holders);
         pg.written_epoch = pg.epoch;
         pg.dirty = false;
@@ -184,6 +186,7 @@ impl Pg {
         self.written_epoch = self.epoch;
         persist::info(t, &self.info);
         persist::past_intervals(t, &self.past);
+        self.write_doubt(t);
         let holders = self.lease.holders();
         let mut promised: BTreeSet<u32> = holders.iter().flatten().map(|osd| osd.0).collect();
         // The promises of this interval come after this is durable. Nobody promises anything to

@@ -300,18 +300,7 @@ impl<K: Kv> ObjectStore for Store<K> {
     }
 
     fn meta_pgs(&self) -> Result<Vec<PgId>, StoreError> {
-        let mut found = Vec::new();
-        let mut first = keys::METAS.0.to_vec();
-        loop {
-            let mut next = None;
-            self.overlay.scan(&self.kv, &first, keys::METAS.1, &mut |key, _| {
-                next = keys::parse_number(key);
-                false
-            })?;
-            let Some(pg) = next.map(PgId::from_u64) else { return Ok(found) };
-            found.push(pg);
-            first = keys::meta_end(pg);
-        }
+        Ok(keys::meta_pgs(|first, end, visit| self.overlay.scan(&self.kv, first, end, visit))?)
     }
 
     fn usage(&self) -> Usage {

@@ -4,6 +4,7 @@
 //! remainder. One record holds all transactions that gathered while the one before it was being
 //! written; it is accepted whole or not at all.
 
+pub(crate) mod doubt;
 pub(crate) mod record;
 pub(crate) mod replay;
 pub(crate) mod ring;

@@ -52,6 +52,8 @@ pub use fetch::{Fetch, Missing};
 pub use format::{FormatError, FormatOptions, format, wipe};
 pub use fsck::{FsckError, FsckReport, fsck, fsck_with_progress};
 pub use grow::grow;
+#[doc(hidden)]
+pub use journal::doubt::DOUBT_KEY;
 pub use kv::{Kv, KvError, KvOp};
 pub use object_store::{
     OBJECT_INDEX, OMAP_PAGE_BYTES_MAX, OSD_META, ObjectStat, ObjectStore, StoreError, StoreEvent,

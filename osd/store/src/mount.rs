@@ -15,6 +15,7 @@ use crate::index::overlay::Overlay;
 use crate::index::references::ReferenceCache;
 use crate::index::state::{self, Applied, Checkpointed, Identity};
 use crate::io::Io;
+use crate::journal::doubt::Dropped;
 use crate::journal::record::Record;
 use crate::journal::replay::{Found, Walk};
 use crate::journal::ring::Ring;
@@ -24,7 +25,7 @@ use crate::store::{Journal, ReplayReport, Store, StoreConfig};
 use crate::{DiskError, DiskSync, Kv, KvOp, OpenError, StoreStats, Superblock, space, superblock};
 use bytes::Bytes;
 use nacre_types::checksum::{BLOCK, BLOCK_U64};
-use nacre_types::mutant;
+use nacre_types::{Feature, mutant};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Replayed data gathers up to here before it is written in place.
@@ -178,6 +179,7 @@ pub(crate) fn recover<K: Kv>(
         return Err(corrupt(walk.seq, walk.position, reason));
     }
     replay.report.stopped = stopped;
+    let mut dropped = Dropped::Nothing;
     if let Some(found) = last.filter(|_| !mutant!(ReplayStopsEarly)) {
         let committed = found.record.header.stamp.seq <= applied.seq;
         let whole = match found.damaged.first() {
@@ -190,9 +192,15 @@ pub(crate) fn recover<K: Kv>(
         };
         match whole {
             Ok(()) => end = replay.accept(walk.disk, superblock, found)?,
-            Err(reason) => (replay.report.stopped, replay.report.dropped) = (reason, true),
+            Err(reason) => {
+                (replay.report.stopped, dropped) = (reason, Dropped::Changes(found.record.ops));
+            }
         }
     }
+    if walk.is_at_damaged_head()? {
+        dropped = Dropped::Unknown;
+    }
+    replay.report.dropped = !matches!(dropped, Dropped::Nothing);
     if end.0 < applied.seq {
         let reason =
             format!("{}; the index has records up to {}", replay.report.stopped, applied.seq);
@@ -204,7 +212,12 @@ pub(crate) fn recover<K: Kv>(
     let checkpointed =
         Checkpointed { seq: end.0, position: end.1, incarnation: from.incarnation + 1 };
     let value = state::encode(&checkpointed);
-    kv.write(vec![KvOp::Put { key: keys::CHECKPOINTED.to_vec(), value }])?;
+    let mut ops = vec![KvOp::Put { key: keys::CHECKPOINTED.to_vec(), value }];
+    // The checkpoint hides the dropped record from later mounts, so the marks go with it.
+    if superblock.level().has(Feature::DoubtfulLogs) {
+        ops.extend(dropped.marks(kv)?);
+    }
+    kv.write(ops)?;
     kv.flush_sync()?;
     Ok(report)
 }

@@ -5,6 +5,7 @@ mod compression;
 mod costs;
 mod crashes;
 mod discards;
+mod doubts;
 mod faults;
 mod growth;
 mod host;

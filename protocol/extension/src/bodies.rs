@@ -73,6 +73,14 @@ pub struct SecondPass {
     pub first: u64,
 }
 
+/// The sender's store has dropped an unreadable record with a write of this PG.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct DoubtfulLog {
+    /// The last start that the copy had recorded then. The doubt ends with a later one.
+    #[prost(uint64, tag = "1")]
+    pub started: u64,
+}
+
 /// Stores a shard like [`Put`], but only on a holder that is less full than a limit. The reply is a
 /// `ShardMessage`.
 #[derive(Clone, PartialEq, prost::Message)]

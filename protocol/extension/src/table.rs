@@ -156,6 +156,7 @@ extensions! {
     5008 SecondPass    ResumableScrub    Field    [ScrubRequest] mon []    osd [Osd]    mds []    client []
     5009 CodingReport  CodedUpkeep       Field    [OsdStats]     mon [Osd] osd []       mds []    client []
     5010 LinkReport    SlowLinks         Field    [OsdStats]     mon [Osd] osd []       mds []    client []
+    5011 DoubtfulLog   DoubtfulLogs      Field    [PgNotify]     mon []    osd [Osd]    mds []    client []
 
     6000 BadLinks      PartialPartitions Embedded [OsdBoot]      mon [Osd] osd []       mds []    client []
     6001 TcpOnly       PartialPartitions Embedded [MonHello]     mon [Mon] osd []       mds []    client []

@@ -44,6 +44,8 @@ const QUICK: &[&str] = &[
     "full-member-acts",
     "idle-journal-unsealed",
     "stopped-journal-unsealed",
+    "damage-taken-for-tear",
+    "read-unconfirmed",
     "clones-sent-in-full",
     "clones-before-parent",
     "origin-not-held",

@@ -115,6 +115,8 @@ features! {
     4 SlowLinks "Detecting links that are slow or lose packets, and isolating their host"
     #[doc(hidden)]
     4 ConfirmedReads "Pools that confirm each read with the other replicas, and trust no lease"
+    #[doc(hidden)]
+    4 DoubtfulLogs "PGs that wait for another replica if a crash has left a last write unreadable"
 }
 
 #[cfg(test)]

@@ -25,6 +25,8 @@ pub struct Peering {
     /// Primary: the heads of logs that cannot be merged. Kept until their backfill begins, because
     /// taking their OSDs out of the acting set begins another interval.
     pub diverged: BTreeMap<OsdId, EVersion>,
+    /// Primary: the other copies that may have lost a last write, with the start that it followed.
+    pub(crate) doubts: BTreeMap<OsdId, Epoch>,
 }
 
 impl Peering {
@@ -33,6 +35,7 @@ impl Peering {
         Peering {
             probe: BTreeSet::new(),
             blocking: None,
+            doubts: BTreeMap::new(),
             incoming: BTreeMap::new(),
             full_log_wanted: false,
             best: None,

@@ -154,6 +154,24 @@ pub(crate) fn meta_end(pg: PgId) -> Vec<u8> {
     }
 }
 
+/// The PGs that have metadata, with one seek for each. `scan` is like `Kv::scan`.
+pub(crate) fn meta_pgs<E>(
+    scan: impl Fn(&[u8], &[u8], &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), E>,
+) -> Result<Vec<PgId>, E> {
+    let mut found = Vec::new();
+    let mut first = METAS.0.to_vec();
+    loop {
+        let mut next = None;
+        scan(&first, METAS.1, &mut |key, _| {
+            next = parse_number(key);
+            false
+        })?;
+        let Some(pg) = next.map(PgId::from_u64) else { return Ok(found) };
+        found.push(pg);
+        first = meta_end(pg);
+    }
+}
+
 /// Bytes before the user's part of an `M` or `K` key.
 pub(crate) const HEAD_BYTES: usize = 9;
 

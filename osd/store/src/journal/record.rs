@@ -118,6 +118,14 @@ fn checksum_of(head: &[u8]) -> u32 {
     hasher.finalize()
 }
 
+impl Stamp {
+    /// How many of the four words differ from those in a block, which need not have the magic.
+    pub fn differences(self, block: &[u8]) -> usize {
+        let own = [self.nonce, self.incarnation, self.seq, self.position].map(u64::to_le_bytes);
+        own.iter().zip(block[8..].as_chunks::<8>().0).filter(|(own, found)| own != found).count()
+    }
+}
+
 impl Header {
     /// Reads a header; `None` if there is none. Nothing in it is trusted before the whole head's
     /// crc has been checked.

@@ -7,7 +7,7 @@
 //! earlier one's head does not check the journal is corrupt, and that must be said, not papered
 //! over: committed data would vanish.
 
-use super::record::{Header, Record};
+use super::record::{Header, Record, Stamp};
 use super::ring::Ring;
 use crate::superblock::OpenError;
 use crate::{DiskError, DiskSync};
@@ -74,6 +74,27 @@ impl Walk<'_> {
         self.position += header.total_bytes();
         self.seq += 1;
         Ok(Ok(Found { record, payload, damaged }))
+    }
+
+    /// Whether the walk has stopped at a record of its own whose head is torn or damaged.
+    pub fn is_at_damaged_head(&mut self) -> Result<bool, OpenError> {
+        let room = self.ring.bytes - (self.position - self.tail);
+        if room < BLOCK_U64 {
+            return Ok(false);
+        }
+
+        // A record of a former lap differs in two words, so one wrong word is damage.
+        let Walk { nonce, incarnation, seq, position, .. } = *self;
+        let first = self.read(position, BLOCK)?;
+        if (Stamp { nonce, incarnation, seq, position }).differences(&first) > 1 {
+            return Ok(false);
+        }
+
+        // The exception is an intact head that a former mount has dropped at this place.
+        let Some(header) = Header::parse(&first).filter(|it| it.head_bytes() <= room) else {
+            return Ok(true);
+        };
+        Ok(header.decode(self.read(position, header.head_bytes() as usize)?).is_none())
     }
 
     /// Whether the data that went directly to fresh blocks has arrived. Blocks that the record's

@@ -9,7 +9,8 @@ use nacre_index::{Call, LogAsk, Put, ReadLog, Stamp, SwitchLog};
 use nacre_types::EntityKind::{self, Client, Mds, Mon, Osd};
 use nacre_types::{Epoch, Level};
 use nacre_wire::messages::{
-    HostState, Lease, LeaseAck, Maps, MonHello, MonRaft, OsdStats, ScrubRequest, Subscribe,
+    HostState, Lease, LeaseAck, Maps, MonHello, MonRaft, OsdStats, PgNotify, ScrubRequest,
+    Subscribe,
 };
 use nacre_wire::op::{ObjectOpKind, OsdOp, Version};
 use nacre_wire::{Message, Packet};
@@ -127,6 +128,8 @@ pub fn samples() -> Vec<Sample> {
     let with_store = carrier::attach(plain(OsdStats::default()), store.clone(), Level::new(4));
     let pass = SecondPass { first: 1 };
     let with_pass = carrier::attach(plain(ScrubRequest::default()), pass, Level::new(4));
+    let doubt = DoubtfulLog { started: 1 };
+    let with_doubt = carrier::attach(plain(PgNotify::default()), doubt, Level::new(4));
     let bounded = BoundedPut { call: 1, put: Default::default(), limit_permille: 2 };
     let of_bounded = carrier::packet(Epoch(1), bounded.clone(), Level::new(4));
     let query = SalvageQuery { interval: 1, object: Default::default() };
@@ -176,6 +179,7 @@ pub fn samples() -> Vec<Sample> {
         Sample { value: pass.into(), packet: with_pass.unwrap(), permitted: &[(Osd, Osd)] },
         Sample { value: coding.into(), packet: with_coding.unwrap(), permitted: &[(Osd, Mon)] },
         Sample { value: probes.into(), packet: with_probes.unwrap(), permitted: &[(Osd, Mon)] },
+        Sample { value: doubt.into(), packet: with_doubt.unwrap(), permitted: &[(Osd, Osd)] },
         embedded(BadLinks(links.into()), &[(Osd, Mon)]),
         of_host(TcpOnly([("osd.1".into(), "h:1".into())].into())),
         of_host(Seal { failure: "403".into() }),

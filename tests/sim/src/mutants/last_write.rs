@@ -65,3 +65,52 @@ pub fn survives_a_later_crash(print: bool) -> Result<(), String> {
         })
     })
 }
+
+/// A degraded PG loses power just after a write, and only the OSD that has damaged it returns.
+pub fn waits_for_another_replica(print: bool) -> Result<(), String> {
+    let read = |cluster: &mut SimCluster| {
+        admin(cluster, LIMIT, "last write: reading", async |handle| {
+            let object = handle.pool(POOL).await.map_err(text)?.object("o");
+            object.read(0, BYTES as u64).await.map_err(text)
+        })
+    };
+    let write = |cluster: &mut SimCluster, data: Vec<u8>| {
+        admin(cluster, LIMIT, "last write: writing", async |handle| {
+            let object = handle.pool(POOL).await.map_err(text)?.object("o");
+            object.write_full(data).await.map(drop).map_err(text)
+        })
+    };
+
+    let cluster = &mut probes::cluster(print)?;
+    write(cluster, b"old".to_vec())?;
+    cluster.crash_osd(2, true);
+    cluster.run_for(Duration::from_secs(20));
+    write(cluster, vec![7; BYTES])?;
+    cluster
+        .world
+        .with_node(NodeId::Osd(0), |node, _, _, _| node.osd().map(|it| it.rot_everything()));
+    (0..2).for_each(|at| cluster.crash_osd(at, true));
+
+    // The second start finds an intact journal, and must still know of the dropped record.
+    cluster.start_osd(2);
+    for _ in 0..2 {
+        cluster.crash_osd(0, true);
+        cluster.start_osd(0);
+        if let Ok(data) = read(cluster) {
+            return Err(format!("last write: {} bytes are served without it", data.len()));
+        }
+    }
+
+    cluster.start_osd(1);
+    if read(cluster)? != vec![7; BYTES] {
+        return Err("last write: it is lost although a replica had it".into());
+    }
+
+    // The doubt has ended with that peering, so the same OSD now answers for a degraded PG.
+    cluster.run_for(Duration::from_secs(20));
+    cluster.crash_osd(2, true);
+    cluster.run_for(Duration::from_secs(20));
+    (0..2).for_each(|at| cluster.crash_osd(at, true));
+    [0, 2].into_iter().for_each(|at| cluster.start_osd(at));
+    read(cluster).map(drop)
+}

@@ -1,8 +1,8 @@
 //! Says how each bug is looked for.
 
 use super::{
-    buckets, files, full_cluster, last_copy, last_write, moved_clones, open_image, probes, qos,
-    returning_pg,
+    buckets, files, full_cluster, last_copy, last_write, moved_clones, open_image,
+    probes, qos, returning_pg,
 };
 use crate::ageing;
 use crate::slow_disks::{self, Case};
@@ -123,6 +123,7 @@ pub fn way(bug: Mutant) -> Way {
             Way::Scenario(include_str!("../../../scenarios/f19-out-copy-returns.txt"))
         }
         Mutant::IdleJournalUnsealed => Way::Probe(last_write::survives_a_later_crash),
+        Mutant::DamageTakenForTear => Way::Probe(last_write::waits_for_another_replica),
         Mutant::StoppedJournalUnsealed => Way::Probe(last_write::survives_a_stop),
         Mutant::FullRecoveryKeepsSlots | Mutant::FullMemberActs => {
             Way::Probe(full_cluster::recovers_with_new_disks)
