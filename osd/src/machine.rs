@@ -9,6 +9,7 @@ mod disk_errors;
 mod dispatch;
 mod explain;
 mod first_clients;
+mod generation;
 mod heartbeat;
 mod held;
 mod history;

@@ -390,6 +390,8 @@ mutants! {
     WrongEndIsolated "wrong-end-isolated" "of the two ends of a slow link, the one with the sound port is isolated",
     #[cfg(feature = "mutants")]
     DamageTakenForTear "damage-taken-for-tear" "a copy whose last write was unreadable answers alone for its interval",
+    #[cfg(feature = "mutants")]
+    GenerationIgnored "generation-ignored" "an OSD trusts its store although the VM generation ID has changed",
 }
 
 /// Whether this is the bug that runs.

@@ -9,6 +9,7 @@
 //! ```
 
 use super::boot::{Birth, Phase};
+use super::generation::Generation;
 use super::rejoin::RejoinStage;
 use super::{Core, Osd};
 use crate::OsdEffect;
@@ -42,6 +43,8 @@ pub(super) struct Record {
     pub anchor: Option<Anchor>,
     #[prost(uint64, tag = "4")]
     first_issue: u64,
+    #[prost(message, optional, tag = "5")]
+    pub generation: Option<Generation>,
 }
 
 type ReadCopy = Box<dyn Fn() -> Bytes + Send + Sync + UnwindSafe + RefUnwindSafe>;
@@ -65,6 +68,8 @@ pub(crate) struct History {
     pub(super) wants_offer: bool,
     pub(super) next_command: Instant,
     pub(super) read_copy: Option<ReadCopy>,
+    /// A VM generation ID that has not been compared with the record yet.
+    pub(super) new_generation: Option<Bytes>,
 }
 
 impl History {
@@ -255,13 +260,18 @@ impl<S: ObjectStore> Osd<S> {
         Some(number)
     }
 
-    /// From now on the store counts as new. Its copies stay, and are brought up to date.
     fn has_gone_back(&mut self, now: Instant, witness: &dyn Display, out: &mut Outbox<OsdEffect>) {
-        reached("osd: store has gone back in time");
-        let text = format!(
+        let reason = format!(
             "this store lacks writes that are known to {witness}: it was restored, or its disk \
-             ignores flushes. It is rebuilt from other replicas"
+             ignores flushes"
         );
+        self.rebuild(now, &reason, out);
+    }
+
+    /// From now on the store counts as new. Its copies stay, and are brought up to date.
+    pub(super) fn rebuild(&mut self, now: Instant, reason: &str, out: &mut Outbox<OsdEffect>) {
+        reached("osd: store has gone back in time");
+        let text = format!("{reason}. It is rebuilt from other replicas");
         self.core.log(out, LogLevel::Warning, text);
         self.leave_intervals(now, out);
         self.become_new(Transaction::new(OSD_META));
@@ -301,6 +311,9 @@ impl<S: ObjectStore> Osd<S> {
         }
         if let Some(peer) = self.core.shared.peer_ahead.take() {
             self.has_gone_back(now, &peer, out);
+        }
+        if self.core.history.new_generation.is_some() {
+            self.follow_generation(now, out);
         }
         if now >= self.core.history.next_write {
             self.update_record(now, out);

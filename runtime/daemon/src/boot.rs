@@ -4,6 +4,7 @@
 use super::Lineage;
 use super::admission::REPORT_FILE;
 use crate::cpu_wait::CpuWait;
+use bytes::Bytes;
 use nacre_crush::Location;
 use nacre_osd::{Osd, OsdEffect};
 use nacre_runtime::driver::{replace_binary_file, replace_file};
@@ -12,6 +13,7 @@ use nacre_store::Store;
 use nacre_types::{Feature, Instant, Outbox};
 use nacre_wire::messages::HostState;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::Receiver;
 
 /// Exists from the move of a disk until its OSD has booted on the new host.
 const MOVED_FILE: &str = "moved";
@@ -37,23 +39,29 @@ pub(super) struct WatchBoot {
     /// The OSD's instance after the last step.
     instance: u64,
     cpu_wait: CpuWait,
+    vm_generations: Option<Receiver<Bytes>>,
     was_up: bool,
     is_outdated: bool,
     is_on_host_record: bool,
 }
 
 impl WatchBoot {
-    pub fn new(osd: Osd<Store<RocksKv>>, dir: &Path, lineage: Option<Lineage>) -> WatchBoot {
-        WatchBoot {
+    pub fn new(
+        osd: Osd<Store<RocksKv>>,
+        dir: &Path,
+        lineage: Option<Lineage>,
+    ) -> std::io::Result<WatchBoot> {
+        Ok(WatchBoot {
             instance: osd.config().instance,
             osd,
             dir: dir.into(),
             lineage,
             cpu_wait: CpuWait::default(),
+            vm_generations: crate::generation::watch()?,
             was_up: false,
             is_outdated: false,
             is_on_host_record: false,
-        }
+        })
     }
 
     pub fn set_host_state(&mut self, host: HostState) {
@@ -113,6 +121,9 @@ impl WatchBoot {
     pub fn before_step(&mut self, now: Instant) -> bool {
         if self.cpu_wait.was_short(now) {
             self.osd.note_cpu_shortage(now);
+        }
+        if let Some(id) = self.vm_generations.as_ref().and_then(|ids| ids.try_recv().ok()) {
+            self.osd.set_vm_generation(id);
         }
         !self.is_outdated
     }

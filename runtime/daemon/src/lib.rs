@@ -8,6 +8,7 @@
 pub mod admission;
 mod boot;
 mod cpu_wait;
+mod generation;
 mod lineage;
 pub mod mds;
 pub mod old_directory;

@@ -91,7 +91,7 @@ async fn serve(
     }
     if replayed.dropped {
         tracing::warn!(
-            "the last record of the journal cannot be used and is dropped ({}). This is normal after a crash: it was never acknowledged. Otherwise the disk returned wrong data, and the record's writes are recovered from other replicas",
+            "the last record of the journal cannot be used and is dropped ({}). A crash has torn it, which is normal, or the disk has damaged it. If its writes were acknowledged, they are recovered from other replicas",
             replayed.stopped
         );
     }
@@ -146,7 +146,7 @@ async fn serve(
     let copy = dir.join(COPY_FILE);
     machine.read_state_copy_with(move || std::fs::read(&copy).unwrap_or_default().into());
     drop(more_time);
-    let machine = WatchBoot::new(machine, &dir, lineage);
+    let machine = WatchBoot::new(machine, &dir, lineage)?;
     let (credentials, measure) = (messenger.credentials(), index_space(&flushes));
     let machine = WatchHost::new(machine, WatchBoot::set_host_state, &dir, credentials, measure)?;
     let mut machine = OsdMachine::new(KeepCopy::new(machine, &dir)?, &messenger, occupation);

@@ -5,6 +5,7 @@
 mod buckets;
 mod files;
 mod full_cluster;
+mod generations;
 mod last_copy;
 mod last_write;
 mod moved_clones;

@@ -45,6 +45,7 @@ const QUICK: &[&str] = &[
     "idle-journal-unsealed",
     "stopped-journal-unsealed",
     "damage-taken-for-tear",
+    "generation-ignored",
     "read-unconfirmed",
     "clones-sent-in-full",
     "clones-before-parent",

@@ -117,6 +117,8 @@ features! {
     4 ConfirmedReads "Pools that confirm each read with the other replicas, and trust no lease"
     #[doc(hidden)]
     4 DoubtfulLogs "PGs that wait for another replica if a crash has left a last write unreadable"
+    #[doc(hidden)]
+    4 VmGenerations "Noticing a restored virtual machine by its generation ID"
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Says how each bug is looked for.
 
 use super::{
-    buckets, files, full_cluster, last_copy, last_write, moved_clones, open_image,
+    buckets, files, full_cluster, generations, last_copy, last_write, moved_clones, open_image,
     probes, qos, returning_pg,
 };
 use crate::ageing;
@@ -124,6 +124,7 @@ pub fn way(bug: Mutant) -> Way {
         }
         Mutant::IdleJournalUnsealed => Way::Probe(last_write::survives_a_later_crash),
         Mutant::DamageTakenForTear => Way::Probe(last_write::waits_for_another_replica),
+        Mutant::GenerationIgnored => Way::Probe(generations::restore_is_noticed),
         Mutant::StoppedJournalUnsealed => Way::Probe(last_write::survives_a_stop),
         Mutant::FullRecoveryKeepsSlots | Mutant::FullMemberActs => {
             Way::Probe(full_cluster::recovers_with_new_disks)

@@ -211,6 +211,12 @@ impl OsdNode {
         self.osd.add_link_report(report);
     }
 
+    /// Gives the OSD the ID that its daemon would read from the hypervisor.
+    pub fn set_vm_generation(&mut self, id: Bytes) {
+        self.twin.iter_mut().for_each(|twin| twin.set_vm_generation(id.clone()));
+        self.osd.set_vm_generation(id);
+    }
+
     /// The machine itself, for checkers and faults to look at.
     pub fn osd(&self) -> &Osd<Store<SimKv>> {
         &self.osd
