@@ -74,9 +74,13 @@ pub fn waits_for_another_replica(print: bool) -> Result<(), String> {
             object.read(0, BYTES as u64).await.map_err(text)
         })
     };
+    // The OSDs store a mark after the first write, and the next one only half a second later. The
+    // second write thus stays in the last record.
     let write = |cluster: &mut SimCluster, data: Vec<u8>| {
         admin(cluster, LIMIT, "last write: writing", async |handle| {
             let object = handle.pool(POOL).await.map_err(text)?.object("o");
+            object.write_full(b"first".to_vec()).await.map_err(text)?;
+            handle.sleep(Duration::from_millis(50)).await;
             object.write_full(data).await.map(drop).map_err(text)
         })
     };
