@@ -4,7 +4,6 @@
 //! changed since. [`JobStage`] has the diagram.
 
 use super::POLL;
-use super::rows::{rehearse_plan, rehearse_switch};
 use super::upload::{NewShard, NewStripe};
 use crate::objects::stored::usable_version;
 use crate::objects::stripes::{Move, Plan, Pressure, Rules, Situation, plans};
@@ -114,8 +113,8 @@ impl Pg {
                 continue;
             }
 
-            let pool = self.id.pool;
-            if !self.step_has_rows(ctx, PgRows::Job, |it| drop(rehearse_plan(it, pool, hash))) {
+            let rows = self.plan_rows(rules, hash);
+            if !self.step_has_rows(ctx, PgRows::Job, |store| drop(rows.rehearse(store))) {
                 return Ok(());
             }
 
@@ -377,8 +376,12 @@ impl Pg {
             return Ok(());
         }
 
-        let pool = self.id.pool;
-        if !self.step_has_rows(ctx, PgRows::Job, |store| rehearse_switch(store, pool, hash)) {
+        let recode = match &job.plan {
+            Plan::Recode(recode) if ctx.store.has_slow_index() => Some(recode.clone()),
+            Plan::Recode(_) | Plan::Replace { .. } => None,
+        };
+        let rows = self.plan_rows(rules, hash);
+        if !self.step_has_rows(ctx, PgRows::Job, |it| rows.rehearse_switch(it, recode.as_ref())) {
             return Ok(());
         }
 

@@ -3,32 +3,73 @@
 //! Each of them asks before a step. A step that has to wait is simply left out of this turn, and the
 //! end of the fetch brings another turn.
 
-use crate::objects::stripes::Sharers;
+use crate::objects::stripes::{Recode, Rules, Sharers};
 use crate::pg::fetching::Fetching;
 use crate::pg::{Pg, PgContext};
 use crate::token::{PgRows, Purpose};
-use nacre_store::{ObjectStore, StoreError};
+use nacre_erasure::{Blocks, Stripe, StripeMap};
+use nacre_store::ObjectStore;
 use nacre_types::{ObjectId, PoolId};
 use nacre_wire::Transaction;
 
-/// Reads the rows that a plan for the objects of a hash would, and returns those objects.
-pub(super) fn rehearse_plan(store: &dyn ObjectStore, pool: PoolId, hash: u32) -> Vec<ObjectId> {
-    let sharers: Result<Sharers, StoreError> = Sharers::load(store, pool, hash);
-    let objects = Vec::from_iter(sharers.into_iter().flat_map(|it| it.0).map(|(object, _)| object));
-    objects.iter().for_each(|object| store.rehearse_read(object, 0..u64::MAX));
-    objects
+/// Says of which objects of a hash a plan reads more than the onode.
+///
+/// A rehearsal has a limited number of fetches. An old object has hundreds of extent maps in its
+/// snapshots, and fetching those that no plan reads would leave none for those that it does.
+#[derive(Clone, Copy)]
+pub(super) struct PlanRows {
+    pool: PoolId,
+    hash: u32,
+    min_bytes: u64,
+    is_defragmenting: bool,
 }
 
-/// The same, with the rows that a job needs to change any of their blocks.
-pub(super) fn rehearse_switch(store: &dyn ObjectStore, pool: PoolId, hash: u32) {
-    for object in rehearse_plan(store, pool, hash) {
-        let mut t = Transaction::new(nacre_store::OSD_META);
-        t.truncate(&object, 0);
-        store.rehearse_submit(&t);
+impl PlanRows {
+    /// Reads the rows that the plan would, and returns the objects of the hash.
+    pub fn rehearse(self, store: &dyn ObjectStore) -> Vec<(ObjectId, StripeMap)> {
+        let Ok(Sharers(sharers)) = Sharers::load(store, self.pool, self.hash) else {
+            return Vec::new();
+        };
+        for (object, _) in &sharers {
+            let allocated = store.stat(object).ok().flatten().map_or(0, |it| it.allocated_bytes);
+            if allocated >= self.min_bytes || self.is_defragmenting && object.snap.is_head() {
+                store.rehearse_read(object, 0..u64::MAX);
+            }
+        }
+        sharers
+    }
+
+    /// The same, with the rows that the switch of a recode needs. Other switches change only onodes.
+    pub fn rehearse_switch(self, store: &dyn ObjectStore, recode: Option<&Recode>) {
+        let sharers = self.rehearse(store);
+        let Some(recode) = recode else { return };
+
+        for (object, map) in &sharers {
+            // Replicated blocks leave each object that shares them, which only its extent maps show.
+            let loses_blocks = !recode.replicated.is_empty() && {
+                store.rehearse_read(object, 0..u64::MAX);
+                let shared = store.shared_ranges(&recode.user, object).unwrap_or_default();
+                let common = recode.replicated & Blocks::inside(recode.window, shared.iter());
+                *object == recode.user || !common.is_empty()
+            };
+            let is_source = |own: &Stripe| recode.stripes.iter().any(|it| it.shards == own.shards);
+            let gains_blocks = recode.profile.is_none() && map.stripes.iter().any(is_source);
+
+            if loses_blocks || gains_blocks {
+                let mut t = Transaction::new(nacre_store::OSD_META);
+                t.truncate(object, 0);
+                store.rehearse_submit(&t);
+            }
+        }
     }
 }
 
 impl Pg {
+    pub(super) fn plan_rows(&self, rules: &Rules, hash: u32) -> PlanRows {
+        let is_defragmenting = self.coding.defragment_before_ms.is_some();
+        PlanRows { pool: self.id.pool, hash, min_bytes: rules.min_bytes, is_defragmenting }
+    }
+
     fn fetching_of(&mut self, step: PgRows) -> &mut Fetching {
         match step {
             PgRows::Survey => &mut self.coding.survey_rows,

@@ -4,7 +4,6 @@
 //! orphaned shards, and of data to code. It changes nothing itself: it fills the backlog and the
 //! suspects, and leaves a census for the reports. [`SurveyStage`] has the diagram.
 
-use super::rows::rehearse_plan;
 use super::{POLL, read, up_since};
 use crate::objects::ops::load_info;
 use crate::objects::stripes::{Plan, Rules, Shared, Sharers, key_at, plans, position};
@@ -225,14 +224,8 @@ impl Pg {
         }
 
         if let Some(page) = survey.page().filter(|page| page.calls == 0) {
-            let plans = |store: &dyn ObjectStore| {
-                page.hashes.iter().for_each(|(hash, _)| drop(rehearse_plan(store, pool, *hash)));
-            };
             if page.to_scrub.is_empty() {
-                if self.step_has_rows(ctx, PgRows::Survey, plans) {
-                    let page = std::mem::take(page);
-                    self.end_page(ctx, rules, page, &mut survey)?;
-                }
+                self.end_page(ctx, rules, &mut survey)?;
             } else if let Admission::Deferred(_) = self.scrub_next_shard(ctx, page)
                 && self.coding.survey_at.take_if(|at| *at <= ctx.now).is_some()
             {
@@ -385,7 +378,7 @@ impl Pg {
             for shared in sharers.stripes() {
                 self.expect_shards(ctx, rules, &mut page, &shared, survey.is_deep);
             }
-            page.hashes.push((hash, sharers));
+            page.hashes.push_back((hash, sharers));
         }
 
         let [after, end] = [survey.left.start, end].map(|at| key_at(rules.shard_pool, at));
@@ -477,56 +470,24 @@ impl Pg {
         }
     }
 
-    /// All holders have replied: counts the page's stripes, and queues the jobs that they need.
+    /// All holders have replied: counts the page's hashes, up to the first that waits for its rows. A
+    /// whole page can need more rows than one rehearsal may fetch.
     fn end_page(
         &mut self,
         ctx: &mut PgContext<'_>,
         rules: &Rules,
-        page: Page,
         survey: &mut Survey,
     ) -> Result<(), StoreError> {
-        for (hash, mut sharers) in page.hashes {
-            let shards = sharers.0.iter().flat_map(|(_, map)| map.shards());
-            let lost =
-                shards.filter(|it| ctx.map.is_up(it.holder()) && !page.named[&it.id].is_intact);
-            let lost = Vec::from_iter(lost.map(|shard| shard.id));
-
-            // They may have been dropped and deleted since the page began, so the maps are read
-            // again.
-            if !lost.is_empty() {
-                sharers = self.sharers(ctx, hash)?.unwrap_or(sharers);
-            }
-            if !self.missing.is_empty() && self.misses_hash(hash) {
-                survey.census.is_partial = true;
-                continue;
+        let mut page = std::mem::take(survey.page().expect("a page is being compared"));
+        while let Some(&(hash, _)) = page.hashes.front() {
+            let rows = self.plan_rows(rules, hash);
+            if !self.step_has_rows(ctx, PgRows::Survey, |store| drop(rows.rehearse(store))) {
+                *survey.page().expect("the stage is the same") = page;
+                return Ok(());
             }
 
-            let count = |shared: &Shared<'_>| {
-                survey.census.count(rules, shared, layout(&ctx.map, &shared.stripe, &lost))
-            };
-            let repair_rank = sharers.stripes().iter().filter_map(count).min();
-
-            // After any other error of the store, the job plans again and reports it.
-            let situation = self.situation(ctx, &lost, &[]);
-            let planned = match plans(ctx.store, &ctx.map, rules, &sharers, &situation) {
-                Ok(planned) if planned.is_empty() => continue,
-                Err(StoreError::Corrupt(_)) => continue,
-                planned => planned.unwrap_or_default(),
-            };
-            survey.census.backlog_bytes += planned.iter().map(data_bytes).sum::<u64>();
-            survey.census.has_scattered |=
-                planned.iter().any(Plan::is_defragmenting) && !self.scrub.doubts(hash);
-
-            match repair_rank {
-                Some(RANK_LAST) if self.coding.backlog.is_resting(hash) => continue,
-                Some(rank) => self.coding.backlog.note_repair(hash, rank, &lost),
-                None if self.coding.backlog.get_mut(hash).is_none() => {
-                    let due = ctx.now + self.time_until_idle(ctx, &sharers);
-                    self.coding.backlog.set_due(hash, due);
-                }
-                None => {}
-            }
-            self.hurry_for_gain(ctx, hash, &planned);
+            let first = page.hashes.pop_front().expect("it was just seen");
+            self.count_hash(ctx, rules, first, &page, &mut survey.census)?;
         }
 
         survey.left.start = page.end;
@@ -535,6 +496,57 @@ impl Pg {
         } else {
             SurveyStage::Paused { until: ctx.now + PAGE_PAUSE }
         });
+        Ok(())
+    }
+
+    /// Counts the stripes of one hash of a page, and queues the jobs that they need.
+    fn count_hash(
+        &mut self,
+        ctx: &mut PgContext<'_>,
+        rules: &Rules,
+        (hash, mut sharers): (u32, Sharers),
+        page: &Page,
+        census: &mut Census,
+    ) -> Result<(), StoreError> {
+        let shards = sharers.0.iter().flat_map(|(_, map)| map.shards());
+        let lost = shards.filter(|it| ctx.map.is_up(it.holder()) && !page.named[&it.id].is_intact);
+        let lost = Vec::from_iter(lost.map(|shard| shard.id));
+
+        // They may have been dropped and deleted since the page began, so the maps are read again.
+        if !lost.is_empty() {
+            sharers = self.sharers(ctx, hash)?.unwrap_or(sharers);
+        }
+        if !self.missing.is_empty() && self.misses_hash(hash) {
+            census.is_partial = true;
+            return Ok(());
+        }
+
+        let count = |shared: &Shared<'_>| {
+            census.count(rules, shared, layout(&ctx.map, &shared.stripe, &lost))
+        };
+        let repair_rank = sharers.stripes().iter().filter_map(count).min();
+
+        // After any other error of the store, the job plans again and reports it.
+        let situation = self.situation(ctx, &lost, &[]);
+        let planned = match plans(ctx.store, &ctx.map, rules, &sharers, &situation) {
+            Ok(planned) if planned.is_empty() => return Ok(()),
+            Err(StoreError::Corrupt(_)) => return Ok(()),
+            planned => planned.unwrap_or_default(),
+        };
+        census.backlog_bytes += planned.iter().map(data_bytes).sum::<u64>();
+        census.has_scattered |=
+            planned.iter().any(Plan::is_defragmenting) && !self.scrub.doubts(hash);
+
+        match repair_rank {
+            Some(RANK_LAST) if self.coding.backlog.is_resting(hash) => return Ok(()),
+            Some(rank) => self.coding.backlog.note_repair(hash, rank, &lost),
+            None if self.coding.backlog.get_mut(hash).is_none() => {
+                let due = ctx.now + self.time_until_idle(ctx, &sharers);
+                self.coding.backlog.set_due(hash, due);
+            }
+            None => {}
+        }
+        self.hurry_for_gain(ctx, hash, &planned);
         Ok(())
     }
 

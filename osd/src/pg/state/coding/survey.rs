@@ -4,7 +4,7 @@ use crate::objects::stripes::Sharers;
 use nacre_erasure::Shard;
 use nacre_erasure::messages::{Layout, Read};
 use nacre_types::{EVersion, Instant, ObjectId, OsdId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 /// One comparison of all maps of the PG with the shards that the holders have.
@@ -90,7 +90,8 @@ impl Survey {
 pub(crate) struct Page {
     /// The position after its last hash.
     pub end: u64,
-    pub hashes: Vec<(u32, Sharers)>,
+    /// Those that are not counted yet.
+    pub hashes: VecDeque<(u32, Sharers)>,
     /// The shards that those maps name, by ID.
     pub named: BTreeMap<u64, NamedShard>,
     /// The reads that a deep survey has yet to request.
