@@ -28,6 +28,8 @@ pub struct OpenFile {
     pub ino: u64,
     pub flags: u32,
     is_page_writer: bool,
+    /// It belongs to a mount on which no file uses the page cache.
+    pub is_uncached: bool,
     pub writers: Writers,
     pub failed_writes: Cell<Failures>,
     /// Each open file reports a loss once, as on a local file system.
@@ -46,6 +48,7 @@ impl OpenFile {
             ino,
             flags,
             is_page_writer: false,
+            is_uncached: false,
             writers: Writers::default(),
             failed_writes: Cell::default(),
             losses_seen,
@@ -59,7 +62,7 @@ impl OpenFile {
     /// Appends bypass the page cache. Through it, the kernel would split them at page boundaries
     /// and cache them where it believes the end of the file to be.
     pub fn bypasses_cache(&self) -> bool {
-        self.is_writable() && self.flags & O_APPEND != 0
+        self.is_uncached || self.is_writable() && self.flags & O_APPEND != 0
     }
 
     /// Acquires what writing through this file needs.

@@ -144,10 +144,10 @@ impl Served {
     }
 
     /// Completes the opening of a file.
-    pub(super) async fn add_file(&self, file: OpenFile) -> Answer<Opened> {
+    pub(super) async fn add_file(&self, mut file: OpenFile) -> Answer<Opened> {
         let (ino, flags) = (file.ino, file.flags);
-        let mut opened = self.open_files.add(file).await?;
-        opened.direct_io |= self.mappings.is_cache_bypassed.get();
+        file.is_uncached = self.mappings.is_cache_bypassed.get();
+        let opened = self.open_files.add(file).await?;
         self.save(|saved| saved.opened(&self.files(), Kind::File, opened.handle, ino, flags));
         Ok(opened)
     }
