@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+const TABLE: &str = "/proc/self/net/dev";
 const PERIOD: Duration = Duration::from_secs(1);
 /// The peak of this many periods covers the probes of a report.
 const PERIODS: usize = 4;
@@ -35,7 +36,11 @@ impl Traffic {
             self.reading = None;
             match counts.ok().flatten() {
                 Some(counts) => self.add(counts),
-                None => self.recent_mbit = [u32::MAX; PERIODS],
+                None if self.recent_mbit[0] == u32::MAX => {}
+                None => {
+                    tracing::warn!("cannot read {TABLE}, so slow links of this host are not found");
+                    self.recent_mbit = [u32::MAX; PERIODS];
+                }
             }
         }
 
@@ -43,7 +48,7 @@ impl Traffic {
         if self.reading.is_none() && self.next_reading.is_none_or(|at| now >= at) {
             self.next_reading = Some(now + PERIOD);
             self.reading = Some(tokio::task::spawn_blocking(|| {
-                let table = std::fs::read_to_string("/proc/self/net/dev").ok()?;
+                let table = std::fs::read_to_string(TABLE).ok()?;
                 Some(parse(Instant::now(), &table))
             }));
         }
