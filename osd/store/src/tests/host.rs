@@ -37,6 +37,8 @@ pub struct Host {
     /// What rewrites compress with.
     pub algorithm: Option<crate::Algorithm>,
     next_read: u64,
+    /// A mount has dropped a record, and may have marked `PG` for that.
+    has_dropped_record: bool,
 }
 
 pub fn options(journal_bytes: u64) -> FormatOptions {
@@ -76,6 +78,7 @@ impl Host {
             awaited: BTreeMap::new(),
             algorithm: None,
             next_read: 1 << 40,
+            has_dropped_record: false,
         };
         host.mount();
         host
@@ -102,6 +105,7 @@ impl Host {
         let store = Store::mount(&mut self.disk, self.kv.clone(), self.config.clone());
         self.store = Some(store.unwrap_or_else(|e| panic!("mount: {e}")));
         assert_eq!(self.store().space_defect(), None);
+        self.has_dropped_record |= self.store().replay_report().dropped;
     }
 
     pub fn submit(&mut self, mut transaction: Transaction) {
@@ -231,7 +235,8 @@ impl Host {
         self.kv.power();
         if self.rng.chance(1, 8) {
             // A second crash, during replay: what it wrote is lost again, in part.
-            drop(Store::mount(&mut self.disk, self.kv.clone(), self.config.clone()));
+            let mounted = Store::mount(&mut self.disk, self.kv.clone(), self.config.clone());
+            self.has_dropped_record |= mounted.is_ok_and(|store| store.replay_report().dropped);
             self.disk.power();
             self.kv.power();
         }
@@ -318,6 +323,9 @@ impl Host {
                     true
                 })
                 .unwrap();
+            if pg == PG && self.has_dropped_record {
+                found.retain(|(key, _)| key != crate::DOUBT_KEY);
+            }
             let meta = expected.meta.iter().filter(|((p, _), _)| *p == pg);
             assert_eq!(found, meta.map(|((_, k), v)| (k.clone(), v.clone())).collect::<Vec<_>>());
         }
