@@ -12,7 +12,10 @@ use crate::partitions::graph::Oracle;
 use nacre_admin::growth::OsdReplace;
 use nacre_admin::status::Health;
 use nacre_admin::{Command, config, osd};
+use nacre_osd::pg::State;
+use nacre_store::{DOUBT_KEY, ObjectStore as _};
 use nacre_types::OsdId;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub(super) const JUDGED: &str = "judged: the reaction to a dead disk";
@@ -22,6 +25,8 @@ const OUT_AFTER_SECONDS: u32 = 10;
 /// The heartbeat grace and that interval, twice over.
 const OUT_LIMIT: Duration = Duration::from_secs(30);
 const PROBE_LIMIT: Duration = Duration::from_secs(15);
+/// The OSD is declared lost only this close to the deadline, long after all other faults have ended.
+const LAST_RESORT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 pub(super) async fn run(mut turn: Turn) -> Checked {
@@ -107,13 +112,32 @@ async fn judge(turn: &Turn, id: OsdId) -> Checked {
     Ok(())
 }
 
-/// Follows the manual, without the options that give up data.
+/// Whether a PG is down, and a copy of it cannot tell if a crash has taken its last write.
+fn awaits_a_sure_copy(cluster: &mut SimCluster) -> bool {
+    let (mut down, mut doubted) = (BTreeSet::new(), BTreeSet::new());
+    for node in cluster.world.nodes.values_mut().filter_map(|slot| slot.node.osd()) {
+        for pg in node.osd().pgs() {
+            let mark = node.index().unobserved(|| node.osd().store().meta_get(pg.id, DOUBT_KEY));
+            doubted.extend(matches!(mark, Ok(Some(_))).then_some(pg.id));
+            down.extend(matches!(pg.state(), State::Down { .. }).then_some(pg.id));
+        }
+    }
+    !down.is_empty() && down.is_subset(&doubted)
+}
+
+/// Follows the manual, without the options that give up data. The one exception is a PG that waits for
+/// the dead disk because of a torn write. The checkers still demand every acknowledged write then.
 async fn replace(turn: &mut Turn, id: OsdId) -> Checked {
     insist(turn, osd::Down { ids: vec![id.into()] }).await?;
     let deadline = turn.last_deadline();
     while let Err(error) = turn.ask(OsdReplace { id: id.into(), yes: true }).await {
         if turn.control.now() >= deadline {
             return Err(turn.stuck(format!("{id} cannot be replaced: {error}")).await);
+        }
+        if turn.control.now() + LAST_RESORT >= deadline
+            && turn.control.with(awaits_a_sure_copy).await
+        {
+            insist(turn, osd::Lost { id: id.into(), yes: true }).await?;
         }
         turn.control.sleep(RETRY_PAUSE).await;
         // A boot that the OSD had sent before it died can still arrive.
