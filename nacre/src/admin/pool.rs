@@ -97,7 +97,7 @@ pub struct CreateArgs {
     /// Name of the CRUSH rule. Default: the first rule in the CRUSH map.
     #[arg(long)]
     rule: Option<String>,
-    /// Store data in K data shards and M parity shards, such as 4+2 (experimental). Needs K+M
+    /// Store data in K data shards and M parity shards, such as 4+2. Needs K+M
     /// failure domains, and a size above M. 4+2,per_host=2 puts two shards on each host.
     #[arg(long, value_name = "K+M")]
     erasure: Option<String>,
