@@ -119,6 +119,10 @@ features! {
     4 DoubtfulLogs "PGs that wait for another replica if a crash has left a last write unreadable"
     #[doc(hidden)]
     4 VmGenerations "Noticing a restored virtual machine by its generation ID"
+    #[doc(hidden)]
+    4 DiskReservations "Reserving a SCSI or NVMe disk that is taken from a host which may be alive"
+    #[doc(hidden)]
+    4 AtomicResize "Changing a pool's size and min_size in one step"
 }
 
 #[cfg(test)]
