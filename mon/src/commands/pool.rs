@@ -373,7 +373,13 @@ pub(super) fn set(
     let name = &order.pool;
     let id = find(draft, name)?;
     let pool = draft.pool(id).cloned().ok_or_else(|| no_pool(name))?;
-    let (var, val) = (order.var.as_str(), &order.val.0);
+    let (var, whole) = (order.var.as_str(), order.val.0.as_str());
+
+    // With `3,min_size=2`, nobody ever sees the pool with only one of the two changes.
+    let sets_size = |val: &str| var == "size" || (var == Pool::ERASURE && val.contains(",size="));
+    let both = whole.split_once(",min_size=").filter(|(val, _)| sets_size(val));
+    let (val, min_size) = both.map_or((whole, None), |(val, min_size)| (val, Some(min_size)));
+
     // With `4+3,size=4`, a profile that is refused does not leave the pool resized.
     if let Some((before, rest)) = val.split_once(",size=").filter(|_| var == Pool::ERASURE) {
         let (size, after) = rest.split_at(rest.find(',').unwrap_or(rest.len()));
@@ -382,17 +388,19 @@ pub(super) fn set(
             return Err(Failure::invalid("the profile has two sizes: give one".to_owned()));
         }
 
-        let (var, val) = ("size".into(), size.to_owned().into());
+        let size: String = format!("{size}{}", &whole[val.len()..]);
+        let (var, val) = ("size".into(), size.clone().into());
         set(draft, context, &Set { pool: name.clone(), var, val, yes: order.yes })?;
         erasure::set(draft, context, id, Pool::ERASURE, profile)?;
         let note = erasure::warning(draft, id);
         return Ok(Done::new(format!("pool '{name}' has erasure {profile} and size {size}{note}")));
     }
-    let number = || {
+    let number_for = |var: &str, val: &str| {
         val.parse::<u32>().map_err(|_| {
             Failure::invalid(format!("'{val}' is not a valid value for {var}: give a number"))
         })
     };
+    let number = || number_for(var, val);
     let mut new = pool.clone();
     match var {
         "size" => {
@@ -400,6 +408,11 @@ pub(super) fn set(
             // A pool that comes back from size 1 must not go on taking writes with one copy.
             let least = if pool.size == 1 { new.size / 2 + 1 } else { 1 };
             new.min_size = new.min_size.min(new.size).max(least);
+            if let Some(min_size) = min_size {
+                new.min_size = number_for("min_size", min_size)?;
+                check_sizes(draft, context, new.size, new.min_size)?;
+                check_lowering(&pool, &new, order.yes)?;
+            }
             if pool.options.get("nosizechange").is_some_and(|v| v == "true") {
                 return Err(Failure::new(
                     ErrorCode::NotPermitted,
@@ -411,21 +424,7 @@ pub(super) fn set(
         "min_size" => {
             new.min_size = number()?;
             check_sizes(draft, context, new.size, new.min_size)?;
-            if new.min_size < new.size / 2 + 1 && new.min_size < pool.min_size && !order.yes {
-                return Err(Failure::new(
-                    ErrorCode::NotPermitted,
-                    format!(
-                        "with min_size {} of {} a write may exist {}; \
-                         repeat with --yes-i-really-mean-it to confirm",
-                        new.min_size,
-                        new.size,
-                        match new.min_size {
-                            1 => "only once, and be lost with that disk",
-                            _ => "on only that many disks, and be lost with them",
-                        }
-                    ),
-                ));
-            }
+            check_lowering(&pool, &new, order.yes)?;
         }
         "pg_num" => return set_pg_num(draft, context, id, pool, val),
         "pgp_num" => {
@@ -473,7 +472,7 @@ pub(super) fn set(
                 );
                 return Err(Failure::invalid(text));
             };
-            let value = match (*kind, val.as_str()) {
+            let value = match (*kind, val) {
                 ("bool", "true" | "1" | "yes" | "on") => "true".to_string(),
                 ("bool", "false" | "0" | "no" | "off") => "false".to_string(),
                 ("seconds", text) if text.parse::<u64>().is_ok() => text.to_string(),
@@ -505,7 +504,26 @@ pub(super) fn set(
         draft.step.pools.insert(id, Some(new));
     }
     let hosts = if var == Pool::ERASURE { erasure::warning(draft, id) } else { String::new() };
-    Ok(Done::new(format!("set {var} of pool '{name}' to {val}{note}{hosts}")))
+    Ok(Done::new(format!("set {var} of pool '{name}' to {whole}{note}{hosts}")))
+}
+
+/// A `min_size` that falls below a majority needs confirmation.
+fn check_lowering(old: &Pool, new: &Pool, is_confirmed: bool) -> Result<(), Failure> {
+    if new.min_size < new.size / 2 + 1 && new.min_size < old.min_size && !is_confirmed {
+        return Err(Failure::new(
+            ErrorCode::NotPermitted,
+            format!(
+                "with min_size {} of {} a write may exist {}; repeat with --yes-i-really-mean-it to confirm",
+                new.min_size,
+                new.size,
+                match new.min_size {
+                    1 => "only once, and be lost with that disk",
+                    _ => "on only that many disks, and be lost with them",
+                }
+            ),
+        ));
+    }
+    Ok(())
 }
 
 pub(super) fn set_quota(draft: &mut Draft<'_>, order: &SetQuota) -> Result<Done, Failure> {

@@ -349,6 +349,27 @@ fn a_profile_and_its_size_change_together_or_not_at_all() {
     assert_eq!(state(&world), Some((4, "2+3".parse().ok())));
 }
 
+#[test]
+fn a_size_and_a_min_size_change_together_or_not_at_all() {
+    let mut world = cluster(5);
+    let state = |world: &World| map(world).pool(CODED).map(|it| (it.size, it.min_size));
+    Reports { replica_mb: 10, ..Reports::default() }.send(&mut world);
+    world.ok(set("size", "4,min_size=3"));
+    assert_eq!(state(&world), Some((4, 3)));
+
+    refused(&mut world, set("size", "3,min_size=4"), "not between");
+    refused(&mut world, set("size", "0,min_size=2"), "not between");
+    refused(&mut world, set("size", "3,min_size=2,min_size=2"), "give a number");
+    refused(&mut world, set("erasure", "9+2,size=3,min_size=2"), "9+2");
+    let mut unconfirmed = set("size", "3,min_size=1");
+    unconfirmed["yes"] = false.into();
+    refused(&mut world, unconfirmed, "only once");
+    assert_eq!(state(&world), Some((4, 3)));
+
+    world.ok(set("erasure", "2+2,size=3,min_size=2"));
+    assert_eq!(state(&world), Some((3, 2)));
+}
+
 fn free_mb(world: &mut World) -> u64 {
     world.ok(json!({"prefix": "df"}))["pools"][0]["stats"]["max_avail"].as_u64().unwrap()
         / 1_000_000

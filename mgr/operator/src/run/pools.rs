@@ -4,11 +4,12 @@ use anyhow::{Result, ensure};
 use nacre_admin::{config, crush, erasure, osd, pool};
 use nacre_client::Cluster;
 use nacre_maps::ErasureProfile;
+use nacre_types::Feature;
 
 use super::custom::Custom;
 use super::round::Round;
 use super::steps::Step;
-use super::storage::Report;
+use super::storage::{Report, level};
 use super::topology::{TWO_SITES, rule_for};
 use crate::planner::{Action, Desired, Plan, Pool, store_pool};
 use crate::render::csi::NODES_POOL;
@@ -46,6 +47,13 @@ impl Round<'_> {
             let next = if converts { profile } else { current };
             let lowered = lowered_min_size(old.size, old.min_size, next, wanted.size)?;
             if let Some(min_size) = lowered {
+                if level(&cluster).await?.has(Feature::AtomicResize) {
+                    change.val =
+                        format!("{},min_size={}", change.val.0, min_size.min(wanted.size)).into();
+                    return Ok(cluster.ask(&change).await?);
+                }
+
+                // The monitors of earlier releases need two steps.
                 if converts {
                     // A plan is refused as the change would be, before the pool peers again.
                     cluster.ask(&nacre_admin::plan::Plan::of(&change)).await?;

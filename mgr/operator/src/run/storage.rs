@@ -163,13 +163,17 @@ async fn observe(cluster: Cluster, in_maintenance: bool) -> Result<Report> {
     })
 }
 
-async fn compressions(cluster: &Cluster, map: &osd::Map) -> Result<BTreeMap<String, String>> {
+pub async fn level(cluster: &Cluster) -> Result<nacre_types::Level> {
     let level = match cluster.ask(&nacre_admin::upgrade::Check {}).await {
         // The first release has no levels.
         Err(error) if error.code == ErrorCode::InvalidArgument => 0,
         readiness => readiness?.level,
     };
-    let is_possible = nacre_types::Level::new(level.into()).has(nacre_types::Feature::Compression);
+    Ok(nacre_types::Level::new(level.into()))
+}
+
+async fn compressions(cluster: &Cluster, map: &osd::Map) -> Result<BTreeMap<String, String>> {
+    let is_possible = level(cluster).await?.has(nacre_types::Feature::Compression);
     let pools = map.pools.iter().filter(|_| is_possible).map(|pool| {
         let algorithm = nacre_maps::Pool::compression_in(&pool.options);
         (pool.pool_name.clone(), algorithm.unwrap_or("none").into())
