@@ -24,6 +24,8 @@ const SYSTEMD: &str = "/run/systemd/system";
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// How long `host start` asks whether a daemon was removed. Without a quorum there is no reply.
 const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long `host start` waits for a sealed monitor before it starts the other daemons.
+const UNSEAL_PATIENCE: Duration = Duration::from_secs(5);
 
 fn has_systemd(folder: &Folder) -> bool {
     Path::new(SYSTEMD).exists() && folder.0 == Path::new(FOLDER)
@@ -182,23 +184,37 @@ pub fn start_all(context: &Context, dir: &Path, named: &[DaemonName]) -> anyhow:
     ensure!(!all.is_empty(), "no daemon has its directory in {}", folder.0.display());
     let (mons, others): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|daemon| matches!(daemon, DaemonName::Mon(_)));
-    let (mut failures, mut can_ask) = (Vec::new(), true);
-    for mut group in [mons, others] {
-        group.retain(|daemon| {
-            let timeout = context.timeout.min(MEMBERSHIP_TIMEOUT);
-            let checked = check_start(folder, daemon, timeout, &mut can_ask);
-            let failure =
-                |error| format!("{daemon} is not started: {}", nacre_console::sentence(&error));
-            checked.map_err(|error| failures.push(failure(error))).is_ok()
-        });
-        if let Err(error) = start(folder, &group) {
-            failures.push(nacre_console::sentence(&error));
+    let timeout = context.timeout.min(MEMBERSHIP_TIMEOUT);
+    let is_sealed = mons.iter().any(|mon| nacre_keys::seal::is_sealed(&folder.dir(mon)));
+
+    // This host's monitor goes first, because it may complete the quorum. A TPM or a key server that
+    // hangs must not hold back the others, which may get their keys from other monitors.
+    let failures: Vec<String> = std::thread::scope(|scope| {
+        let (began, monitors) =
+            (Instant::now(), scope.spawn(|| start_group(folder, mons, timeout)));
+        while !(monitors.is_finished() || is_sealed && began.elapsed() >= UNSEAL_PATIENCE) {
+            std::thread::sleep(POLL_PERIOD / 10);
         }
-        // This host's monitor may have completed the quorum.
-        can_ask = true;
-    }
+
+        let others = start_group(folder, others, timeout);
+        [monitors.join().expect("starting the monitors does not panic"), others].concat()
+    });
     ensure!(failures.is_empty(), failures.join("\n"));
     Ok(())
+}
+
+/// Starts those daemons that can start, and returns what has failed.
+fn start_group(folder: &Folder, mut group: Vec<DaemonName>, timeout: Duration) -> Vec<String> {
+    let (mut failures, mut can_ask) = (Vec::new(), true);
+    group.retain(|daemon| {
+        let checked = check_start(folder, daemon, timeout, &mut can_ask);
+        let failure =
+            |error| format!("{daemon} is not started: {}", nacre_console::sentence(&error));
+        checked.map_err(|error| failures.push(failure(error))).is_ok()
+    });
+
+    failures.extend(start(folder, &group).err().map(|error| nacre_console::sentence(&error)));
+    failures
 }
 
 /// Fails if the daemon's disk is absent or refused, or the cluster has removed the daemon. Clears

@@ -132,8 +132,13 @@ impl MonDir {
     /// Waits for a passphrase if one is needed. A daemon also waits for its key server.
     pub fn open(dir: &Path, is_daemon: bool) -> Result<MonDir> {
         let mut credentials = Credentials::load_and_follow(&dir.join(KEYRING))?;
-        let (mut key, mut told) = (None, Told::default());
+        let mut key = None;
         if let Some(seal) = Seal::load(dir)? {
+            // The host's other daemons start after this report, and a TPM or a key server can hang.
+            if is_daemon && !matches!(seal.wrapped, Wrapped::Passphrase { .. }) {
+                Told::default().tell(false, "sealed, and waiting for its key: see its log");
+            }
+
             let cipher = loop {
                 match seal.wrapped.unwrap_unattended() {
                     Err(error) if is_daemon => {
@@ -141,7 +146,6 @@ impl MonDir {
                     }
                     cipher => break cipher?.map_or_else(|| seal.wait_for_passphrase(dir), Ok)?,
                 }
-                told.tell(false, "sealed, and cannot get its key: see its log");
                 std::thread::sleep(RETRY_PAUSE);
             };
             let key_pem =

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 /// With scrypt's usual block size, this takes 128 MiB.
 const SCRYPT_COST: u8 = 17;
-/// A TPM that hangs must not hold up the start of a host's OSDs.
+/// An attempt on a TPM that hangs ends after this time, so that it is reported and repeated.
 const TPM_TIMEOUT: &str = "60s";
 const PASSPHRASE_BYTES: std::ops::RangeInclusive<usize> = 12..=1024;
 

@@ -8,6 +8,7 @@ use nacre_tests::machines::{Machines, lines_of};
 use nacre_tests::node::Process;
 use nacre_tests::page::section;
 use nacre_tests::tool::{installed, nacre, run};
+use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 
 const SEARCH: &str = "grep -rlE 'PRIVATE KEY|nacre-recovery-1' h1/mon.h1";
@@ -15,6 +16,7 @@ const STOP: &str = "nacre host stop mon.h1 --dir h1";
 const START: &str = "nacre host start --dir h1";
 const SEAL: &str = "nacre mon seal --dir h1/mon.h1";
 const UNLOCK: &str = "nacre mon unlock --dir h1/mon.h1 --passphrase-file";
+const TPM: &str = "--tpm swtpm:host=127.0.92.1,port=2321";
 const READ: &str = "nacre config get osd.0 osd_max_backfills | grep 7";
 
 fn host() -> Result<Machines> {
@@ -76,22 +78,79 @@ fn unattended(
     says(&fails(&mut host.shell("1", &format!("{SEAL} --off")))?, &["cannot decrypt"])
 }
 
-#[test]
-fn a_tpm_unseals_unattended() -> Result<()> {
-    let _alone = alone();
+fn has_tpm() -> Result<bool> {
     if !installed("swtpm") || !installed("systemd-creds") {
-        return Ok(());
+        return Ok(false);
     }
-    if !run(Command::new("/sbin/ldconfig").arg("-p"))?.contains("libtss2-tcti-swtpm") {
+    let has_library = run(Command::new("/sbin/ldconfig").arg("-p"))?.contains("libtss2-tcti-swtpm");
+    if !has_library {
         eprintln!("skipped: libtss2-tcti-swtpm is not installed");
-        return Ok(());
     }
-    let mut host = host()?;
-    let line = "exec swtpm socket --tpm2 --tpmstate dir=. --flags not-need-init,startup-clear \
+    Ok(has_library)
+}
+
+fn start_tpm(host: &Machines) -> Result<Process> {
+    let line = "exec swtpm socket --tpm2 --tpmstate dir=. --flags not-need-init,startup-clear --pid file=tpm.pid \
         --server type=tcp,port=2321,bindaddr=127.0.92.1 --ctrl type=tcp,port=2322,bindaddr=127.0.92.1";
     let tpm = Process::start(&mut host.shell("1", line), &host.path("tpm.log"))?;
     wait_for("the TPM", TIMEOUT, || Ok(std::net::TcpStream::connect("127.0.92.1:2321").is_ok()))?;
-    unattended(&mut host, tpm, &[], "--tpm swtpm:host=127.0.92.1,port=2321")
+    Ok(tpm)
+}
+
+#[test]
+fn a_tpm_unseals_unattended() -> Result<()> {
+    let _alone = alone();
+    if !has_tpm()? {
+        return Ok(());
+    }
+    let mut host = host()?;
+    let tpm = start_tpm(&host)?;
+    unattended(&mut host, tpm, &[], TPM)
+}
+
+#[test]
+fn a_tpm_that_has_lost_power_or_hangs_delays_only_its_monitor() -> Result<()> {
+    let _alone = alone();
+    if !has_tpm()? {
+        return Ok(());
+    }
+    let mut hosts = Machines::new(&nacre(), "127.0.92")?;
+    hosts.types("1", "nacre init --disk h1.disk")?;
+    for host in ["2", "3"] {
+        hosts.types("1", "nacre host add")?;
+        hosts.types(host, "nacre join TOKEN")?;
+    }
+    let tpm = start_tpm(&hosts)?;
+    hosts.types("1", &format!("{STOP}; {SEAL} {TPM}; {START}"))?;
+
+    // The host loses power with its TPM, which then hangs.
+    hosts.power_off("1")?;
+    hosts.types("1", "kill -KILL $(cat tpm.pid)")?;
+    drop(tpm);
+    let _tpm = start_tpm(&hosts)?;
+    hosts.types("1", "kill -STOP $(cat tpm.pid); nacre osd down osd.0")?;
+
+    // systemd starts the OSDs once the monitor has reported.
+    let systemd = UnixDatagram::bind(hosts.path("notify"))?;
+    systemd.set_read_timeout(Some(TIMEOUT))?;
+    let mut monitor = hosts.shell("1", "exec nacre daemon mon --dir h1/mon.h1");
+    monitor.env("NOTIFY_SOCKET", hosts.path("notify"));
+    let monitor = Process::start(&mut monitor, &hosts.path("monitor.log"))?;
+    wait_for("the monitor's report", TIMEOUT, || {
+        let mut report = [0; 256];
+        let length = systemd.recv(&mut report)?;
+        Ok(report[..length].starts_with(b"READY=1"))
+    })?;
+    assert!(!std::fs::read_to_string(hosts.path("monitor.log"))?.contains("stays sealed"));
+    drop(monitor);
+
+    // The command would fail if it started the OSD only after giving up on the monitor.
+    let mut start = hosts.shell("1", START).spawn()?;
+    let is_up = || Ok(run(&mut hosts.shell("2", "nacre status"))?.contains("1 up"));
+    let waited = wait_for("the OSD", TIMEOUT, is_up);
+    hosts.types("1", "kill -CONT $(cat tpm.pid)")?;
+    assert!(start.wait()?.success());
+    waited
 }
 
 #[test]
