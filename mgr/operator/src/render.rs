@@ -20,6 +20,8 @@ mod tuning;
 pub use budgets::{mds_budget, mon_budget, osd_budget, s3_budget};
 pub use claims::CLAIM_DEVICE_FILE;
 pub use context::*;
+#[doc(hidden)]
+pub use daemons::separate_probe;
 pub use daemons::{MON_PORT, STORAGE_VARIABLE, agent, mds, mon, mon_service, osd, recovery_port};
 pub use frontends::{add_endpoints, dashboard, dashboard_service, s3, s3_service, toolbox};
 pub use monitoring::{metrics_service, prometheus_rule, service_monitor};

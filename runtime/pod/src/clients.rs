@@ -18,6 +18,8 @@ pub struct MdsArgs {
     #[command(flatten)]
     address: Address,
     #[command(flatten)]
+    probe: process::Probe,
+    #[command(flatten)]
     volumes: Volumes,
 }
 
@@ -28,7 +30,7 @@ impl MdsArgs {
         std::fs::create_dir_all(&dir)?;
         self.volumes.follow_credentials(&dir)?;
         Settings { host: Some(self.node), ..Settings::new(address) }.save(&dir)?;
-        process::supervise_with_probe(process::daemon("mds", &dir)?, run_dir, address)
+        self.probe.supervise(process::daemon("mds", &dir)?, run_dir, address)
     }
 }
 

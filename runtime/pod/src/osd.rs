@@ -54,6 +54,8 @@ pub struct OsdArgs {
     address: Address,
     #[command(flatten)]
     volumes: Volumes,
+    probe: process::Probe,
+    #[command(flatten)]
 }
 
 impl OsdArgs {
@@ -69,7 +71,7 @@ impl OsdArgs {
         let lock = process::retry(prepare);
         let mut daemon = process::daemon("osd", &dir)?;
         daemon.env(MONITORS_DIR_VARIABLE, &self.data_dir);
-        let ended = process::supervise_with_probe(daemon, run_dir, self.address.socket());
+        let ended = self.probe.supervise(daemon, run_dir, self.address.socket());
         drop(lock);
         if let Err(error) = self.lock_disk(&dir) {
             tracing::warn!("the disk stays unlocked: {error:#}");

@@ -82,28 +82,43 @@ pub fn supervise(mut command: Command) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Like [`supervise`], and accepts TCP connections at `address` while the daemon reports that it is
-/// up. The kubelet cannot probe the daemon's own port, which is UDP.
-pub fn supervise_with_probe(
-    mut command: Command,
-    run_dir: &Path,
-    address: SocketAddr,
-) -> anyhow::Result<()> {
-    let path = std::path::absolute(run_dir.join("notify"))?;
-    // An earlier container of this pod may have left it.
-    let _ = std::fs::remove_file(&path);
-    let socket =
-        UnixDatagram::bind(&path).with_context(|| format!("cannot create {}", path.display()))?;
-    socket.set_read_timeout(Some(ACCEPT_PERIOD))?;
-    std::thread::Builder::new()
-        .name("probe".into())
-        .spawn(move || serve_probe(&socket, address))?;
-    command.env("NOTIFY_SOCKET", path);
-    // The probe has the TCP port that an OSD would use for bulk connections.
-    if std::env::var_os("NACRE_BULK_TCP").is_none_or(|mode| mode == "on") {
-        command.env("NACRE_BULK_TCP", "any-port");
+/// The kubelet's view of an OSD or a metadata server, which listens before it is up.
+#[derive(clap::Args)]
+pub struct Probe {
+    /// TCP port that accepts connections while the daemon is up. Default: the daemon's port, which
+    /// then serves only UDP.
+    #[arg(long, value_name = "PORT")]
+    probe_port: Option<u16>,
+}
+
+impl Probe {
+    /// Like [`supervise`], and accepts TCP connections while the daemon at `address` reports that it
+    /// is up.
+    pub fn supervise(
+        &self,
+        mut command: Command,
+        run_dir: &Path,
+        address: SocketAddr,
+    ) -> anyhow::Result<()> {
+        let path = std::path::absolute(run_dir.join("notify"))?;
+        // An earlier container of this pod may have left it.
+        let _ = std::fs::remove_file(&path);
+        let socket = UnixDatagram::bind(&path)
+            .with_context(|| format!("cannot create {}", path.display()))?;
+        socket.set_read_timeout(Some(ACCEPT_PERIOD))?;
+        command.env("NOTIFY_SOCKET", path);
+
+        let probed = SocketAddr::new(address.ip(), self.probe_port.unwrap_or(address.port()));
+        std::thread::Builder::new()
+            .name("probe".into())
+            .spawn(move || serve_probe(&socket, probed))?;
+
+        // The operators of earlier releases probe the daemon's own port, so it must take another.
+        if probed == address && std::env::var_os("NACRE_BULK_TCP").is_none_or(|mode| mode == "on") {
+            command.env("NACRE_BULK_TCP", "any-port");
+        }
+        supervise(command)
     }
-    supervise(command)
 }
 
 fn serve_probe(notifications: &UnixDatagram, address: SocketAddr) {

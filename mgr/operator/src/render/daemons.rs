@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::context::stable_hash;
-use super::pod::Pod;
+use super::pod::{Pod, push};
 use super::{Context, DISK_ANNOTATION, FILESYSTEM_LABEL, NODE_LABEL, UUID_ANNOTATION, node_label};
 use crate::report::AGENT_PORT;
 use crate::resources::Resources;
@@ -14,6 +14,8 @@ pub const MON_PORT: u16 = 6789;
 /// its own. The scheduler keeps two with the same port apart.
 const OSD_PORTS: (u16, u64) = (6800, 2000);
 const MDS_PORTS: (u16, u64) = (6500, 200);
+/// Keeps the probes' ports clear of the daemons', of those for a recovery, and of node ports.
+const PROBE_PORT_OFFSET: u64 = 15_000;
 /// Where `dataDirHostPath` is mounted.
 const DATA_DIR: &str = "/var/lib/nacre";
 
@@ -24,6 +26,17 @@ pub const STORAGE_VARIABLE: &str = "NACRE_STORAGE";
 /// Where the OSD with this port offers its copy of the monitors' state during a recovery.
 pub fn recovery_port(osd_port: u16) -> u16 {
     osd_port.wrapping_add(20_000)
+}
+
+/// Moves the readiness probe of an OSD or a metadata server to a port of its own, which leaves the
+/// daemon its TCP port. The images of earlier releases refuse the option.
+#[doc(hidden)]
+pub fn separate_probe(deployment: &mut Value) {
+    let container = &mut deployment["spec"]["template"]["spec"]["containers"][0];
+    let probed = &mut container["readinessProbe"]["tcpSocket"]["port"];
+    let port: u64 = probed.as_u64().expect("the daemon has a TCP probe") + PROBE_PORT_OFFSET;
+    *probed = port.into();
+    push(&mut container["args"], format!("--probe-port={port}").into());
 }
 
 fn port((first, count): (u16, u64), number: u64) -> u16 {

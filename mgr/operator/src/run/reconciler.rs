@@ -173,6 +173,7 @@ impl<'a> Reconciler<'a> {
             spec,
             desired,
             image: desired.cluster.image.as_ref().unwrap_or(image),
+            is_own_image: desired.cluster.image.as_ref().is_none_or(|chosen| chosen == image),
             environment: &self.environment,
             extensions: self.extensions,
             administration: self.administration,

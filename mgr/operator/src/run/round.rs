@@ -27,6 +27,8 @@ pub struct Round<'a> {
     pub spec: &'a spec::Cluster,
     pub desired: &'a Desired,
     pub image: &'a str,
+    /// Whether the operator runs that image too.
+    pub is_own_image: bool,
     pub environment: &'a Environment,
     pub extensions: &'a csi::Extensions,
     pub administration: &'a dyn Administration,

@@ -65,6 +65,23 @@ impl Round<'_> {
         secret.map_or_else(|| self.objects.require(Type::Deployment, &name), Ok)
     }
 
+    /// Another image than the operator's may be of an earlier release, unless the daemon has the
+    /// separate probe with that image already. It must keep that when only the operator is upgraded.
+    fn choose_probe(&self, daemon: &mut Value) {
+        let mut separate: Value = daemon.clone();
+        render::separate_probe(&mut separate);
+
+        let key = |deployment: &Value| {
+            let container = &deployment["spec"]["template"]["spec"]["containers"][0];
+            [container["image"].clone(), container["readinessProbe"]["tcpSocket"]["port"].clone()]
+        };
+        let name: &str = daemon["metadata"]["name"].as_str().unwrap_or_default();
+        let running: Option<Value> = self.objects.get(Type::Deployment, name);
+        if self.is_own_image || running.is_some_and(|running| key(&running) == key(&separate)) {
+            *daemon = separate;
+        }
+    }
+
     pub fn render(&self, workload: &Workload) -> Result<Vec<Value>> {
         let (context, image) = (&self.context, self.image);
         let objects = match workload {
@@ -85,6 +102,7 @@ impl Round<'_> {
                 let [uuid, node, disk] = [UUID_ANNOTATION, NODE_ANNOTATION, DISK_ANNOTATION]
                     .map(|key| annotation(&placed, key));
                 let mut daemon = render::osd(context, image, *id, uuid, node, disk);
+                self.choose_probe(&mut daemon);
                 if !annotation(&placed, ENCRYPT_ANNOTATION).is_empty() {
                     daemon["metadata"]["annotations"][ENCRYPT_ANNOTATION] = "true".into();
                     let args = &mut daemon["spec"]["template"]["spec"]["containers"][0]["args"];
@@ -103,6 +121,7 @@ impl Round<'_> {
                 let resources = resources.as_ref().or(self.spec.resources.mds.as_ref());
                 let name = format!("{fs}-{letter}");
                 let mut objects = vec![render::mds(context, image, fs, &name, resources)];
+                self.choose_probe(&mut objects[0]);
                 objects.extend((*letter == 'a').then(|| render::mds_budget(context, fs)));
                 objects
             }

@@ -83,6 +83,20 @@ fn each_workload_is_valid_and_selects_only_its_own_pods() {
 }
 
 #[test]
+fn a_separate_probe_leaves_the_daemon_its_port() {
+    let spec = spec();
+    let mut osd = render::osd(&context(&spec), "image", 1, "u1", "one", "/dev/sdb");
+    render::separate_probe(&mut osd);
+    assert_valid::<Deployment>(&osd);
+
+    let container = &osd["spec"]["template"]["spec"]["containers"][0];
+    assert_eq!(container["readinessProbe"]["tcpSocket"]["port"], 21801);
+    for argument in ["--port=6801", "--probe-port=21801"] {
+        assert!(container["args"].as_array().unwrap().contains(&argument.into()), "{container}");
+    }
+}
+
+#[test]
 fn each_service_leads_to_the_port_of_its_pods() {
     for ssl in [false, true] {
         let mut spec = spec();

@@ -42,6 +42,30 @@ fn a_metadata_server_and_a_gateway_start_from_a_secret() -> Result<()> {
 }
 
 #[test]
+fn an_osd_and_a_metadata_server_work_without_udp() -> Result<()> {
+    let Some(node) = Node::without_udp("127.0.78")? else { return Ok(()) };
+    let (_disk, _mon) = (node.plug("disk", 49)?, node.bootstrap()?);
+    node.register_osd()?;
+    node.issue("mds.myfs-a", CAPS)?;
+
+    let disk = format!("--data-dir data --uuid {} --disk /dev/disk/by-id/disk", node.uuid());
+    let mut pods = [
+        node.pod("osd", "osd.0", 2, &format!("{disk} --probe-port 21800"))?,
+        node.pod("mds", "mds.myfs-a", 3, "--probe-port 21800")?,
+    ];
+    for pod in &mut pods {
+        pod.address = pod.address.replace(":6789", ":21800");
+        pod.wait_ready()?;
+    }
+
+    node.sh("nacre config set mon osd_pool_default_size 1; nacre fs create myfs")?;
+    node.sh("echo precious > sample; nacre object put myfs.data/probe sample")?;
+    says(&node.sh("nacre object get myfs.data/probe -")?, &["precious"])?;
+    node.sh("nacre fs subvolume create myfs web")?;
+    says(&node.sh("nacre fs subvolume ls myfs")?, &["web"])
+}
+
+#[test]
 fn the_dashboard_admits_only_the_current_password() -> Result<()> {
     let Some(node) = Node::new("127.0.76")? else { return Ok(()) };
     let _mon = node.bootstrap()?;

@@ -48,6 +48,18 @@ impl Node {
         Ok(Some(node))
     }
 
+    /// Also gives this thread and what it starts a network that drops all UDP.
+    #[allow(unsafe_code)]
+    pub fn without_udp(subnet: &'static str) -> Result<Option<Node>> {
+        let Some(node) = Node::new(subnet)? else { return Ok(None) };
+        // SAFETY: no memory is involved, and the file descriptors stay shared.
+        ensure!(unsafe { libc::unshare(libc::CLONE_NEWNET) } == 0, std::io::Error::last_os_error());
+
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/without-udp");
+        run(Command::new(script).args(["--inside", "true"]))?;
+        Ok(Some(node))
+    }
+
     pub fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
