@@ -15,6 +15,7 @@ mod label;
 mod lock;
 mod owner;
 mod region;
+mod reservation;
 mod ring;
 mod search;
 mod shared;
@@ -35,6 +36,7 @@ pub(crate) use lock::{Refused, lock_exclusive};
 pub(crate) use owner::{HEARTBEAT_PERIOD, Heartbeat, Owner, Record};
 pub use region::LOOP_CONTROL;
 pub(crate) use region::Region;
+pub(crate) use reservation::{has_unregistered_path, is_conflict};
 pub use ring::{DiskRing, RingStats, io_uring_obstacle};
 #[doc(hidden)]
 pub use search::search_free;

@@ -11,6 +11,7 @@ mod reactor;
 mod revocation;
 #[cfg(test)]
 mod tests;
+mod volume;
 mod whole_disk;
 
 pub use claim::{Preview, UnmountedOsd, owner_of, set_owner_id};
@@ -25,6 +26,8 @@ pub use osd_dir::{
 };
 pub use reactor::{Ended, block_on};
 pub use revocation::REVOKED_REASON;
+#[doc(hidden)]
+pub use volume::refresh_volume;
 pub use whole_disk::{
     NewWholeDisk, create_mount_point, find_whole_disk, mount_osd, mount_points_of,
     remove_mount_point, unmount_if_failed, unmount_osd,

@@ -42,6 +42,11 @@ pub fn allows_whole_disks(context: &Context) -> anyhow::Result<bool> {
     Ok(Level::new(context.ask(&Versions {})?.level.into()).has(Feature::WholeDisks))
 }
 
+/// A host with an earlier release could not write to a disk that has been reserved.
+pub fn allows_reservations(versions: nacre_admin::status::AllRunning) -> bool {
+    Level::new(versions.level.into()).has(Feature::DiskReservations)
+}
+
 /// Whether this machine has a directory for the OSD with this store.
 pub fn is_known(folder: &Folder, osd: u32, uuid: &str) -> bool {
     osd_identity(&folder.dir(&DaemonName::Osd(osd))).is_ok_and(|own| own.uuid == uuid)
@@ -369,7 +374,9 @@ fn configure(
         if let Some(preview) = disk.preview() {
             admission::check_latest(&disk, dir, &preview.path(), entry)?;
         }
-        disk.claim()?;
+        if let Some(warning) = disk.take_over(allows_reservations(context.ask(&Versions {})?))? {
+            eprintln!("warning: {warning}");
+        }
     }
     Lineage::load(dir)?.check_entry(entry)?;
     let (settings, keyring) = (Settings::load(dir)?, dir.join("keyring.nacre"));

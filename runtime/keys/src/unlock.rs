@@ -10,7 +10,7 @@ use nacre_admin::keys::{BindDisk, ConfirmDiskKeys, CreateDiskKey};
 use nacre_client::{ErrorCode, OpError};
 use nacre_process::ready::Told;
 use nacre_runtime::disk::Refusal;
-use nacre_runtime::driver::{block_on, connect, osd_identity, unmount_if_failed};
+use nacre_runtime::driver::{block_on, connect, osd_identity, refresh_volume, unmount_if_failed};
 use nacre_runtime::tls::{Credentials, Identity};
 use nacre_types::wording::Phrase;
 use std::path::{Path, PathBuf};
@@ -69,6 +69,7 @@ pub fn unlock(dir: &Path) -> Result<()> {
     if let Err(error) = crate::disk::close_detached(&uuid) {
         tracing::warn!("cannot remove the mapping of its unplugged disk: {error:#}");
     }
+    refresh_volume(&uuid);
     let Some(disk) = Encrypted::find(&uuid)? else { return Ok(()) };
     if disk.plaintext().is_some() {
         return Ok(());

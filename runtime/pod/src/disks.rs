@@ -158,6 +158,7 @@ pub fn destroy(path: &Path, fsid: &str) -> anyhow::Result<()> {
     let expected = format!("nacre:osd.{}", label.osd);
     Contents::of(path)?.check(Some(&expected))?;
     tracing::info!("erasing osd.{} on {}", label.osd, path.display());
+    disk.follow_reservation()?;
     // The index contains keys. A device accepts this request only if it then returns zeroes.
     let zero = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
     let file = File::options().write(true).open(path)?;

@@ -9,10 +9,11 @@ use super::{disks, process};
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use nacre_admin::osd::{Dump, Osd, Tree};
+use nacre_admin::status::Versions;
 use nacre_console::Context;
 use nacre_daemon::recovery_files::MONITORS_DIR_VARIABLE;
 use nacre_daemon::{Lineage, Settings, admission};
-use nacre_host::disks::relocate;
+use nacre_host::disks::{allows_reservations, relocate};
 use nacre_host::machine::{Disk, check_whole_disk_support};
 use nacre_host::osd_local::{check_host_name_in, journal_bytes};
 use nacre_keys::disk::{Encrypted, plaintext_of};
@@ -53,9 +54,9 @@ pub struct OsdArgs {
     #[command(flatten)]
     address: Address,
     #[command(flatten)]
-    volumes: Volumes,
     probe: process::Probe,
     #[command(flatten)]
+    volumes: Volumes,
 }
 
 impl OsdArgs {
@@ -111,7 +112,7 @@ impl OsdArgs {
         if !dir.try_exists()? {
             create_mount_point(dir, &device, &label)?;
         }
-        self.mount(dir, &credentials)?;
+        self.mount(context, dir, &credentials)?;
         let lock = File::open(dir)?;
         lock.try_lock().with_context(|| format!("{id} is in use by another pod"))?;
         release_if_full(dir);
@@ -120,7 +121,12 @@ impl OsdArgs {
         Ok(lock)
     }
 
-    fn mount(&self, dir: &Path, credentials: &Credentials) -> anyhow::Result<()> {
+    fn mount(
+        &self,
+        context: &Context,
+        dir: &Path,
+        credentials: &Credentials,
+    ) -> anyhow::Result<()> {
         set_owner_id(dir, &format!("node:{}", self.node))?;
         let record =
             self.data_dir.join(format!(".{}.{}.boot", credentials.entity, credentials.fsid));
@@ -140,10 +146,16 @@ impl OsdArgs {
                 || entry.as_ref().is_some_and(|entry| entry.up == 0),
             "the disk belongs to another node, and the monitors do not show its OSD as down"
         );
+        let may_reserve = disk.other_owner().is_some()
+            && entry.is_some()
+            && allows_reservations(self.volumes.ask(context, &Versions {})?);
         if let Some((entry, preview)) = entry.zip(preview) {
             admission::check_latest(&disk, dir, &preview.path(), &entry)?;
         }
-        Ok(disk.claim()?)
+        if let Some(warning) = disk.take_over(may_reserve)? {
+            tracing::warn!("{warning}");
+        }
+        Ok(())
     }
 
     /// A quorum can be forced only while the OSDs run, so they accept the recovery key until then.

@@ -125,13 +125,14 @@ impl FileDisk {
             && head.is_empty()
             && !is_being_encrypted(&path)
         {
-            return Ok(());
+            return self.release_reservation();
         }
         if Label::read(self).is_some() {
             self.check_no_heartbeat()?;
         } else if super::EncryptedLabel::of(&path).is_some_and(|label| label.ready) {
             self.check_no_encrypted_heartbeat()?;
         }
+        self.release_reservation()?;
         let failed = |source| OpenDiskError::Open { path: path.clone(), source };
         wipe_ends(&path, head).map_err(failed)?;
         read_partitions_again(&self.file);

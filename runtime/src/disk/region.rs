@@ -194,6 +194,21 @@ impl Region {
             .map(drop)
     }
 
+    /// Fences the regions of all disks that `is_chosen` selects, wherever they are mounted.
+    pub(crate) fn fence_all(is_chosen: impl Fn(&BlockDevice) -> bool) -> io::Result<()> {
+        let loops =
+            BlockDevice::all().into_iter().filter(|it| it.attribute("loop/offset").is_some());
+        for device in loops {
+            // It may have been detached meanwhile.
+            let Ok((file, info)) = open(&device) else { continue };
+            let region = Region { device, file, backing_device: info.backing_device };
+            if info.name.starts_with(TAG) && region.disk().as_ref().is_some_and(&is_chosen) {
+                region.fence()?;
+            }
+        }
+        Ok(())
+    }
+
     pub(crate) fn is_fenced(&self) -> bool {
         self.device.size_bytes() == FENCED_BYTES
     }

@@ -89,6 +89,7 @@ impl FileDisk {
         let osd = inspect(self).map_err(io::Error::other).map_err(failed)?.osd;
         self.check_not_reused(osd)?;
         self.check_no_heartbeat()?;
+        self.follow_reservation()?;
         let mut restore = || {
             let second = self.read_at(SECOND_SUPERBLOCK, BLOCK)?;
             if !self.read_at(0, BLOCK).is_ok_and(|first| is_superblock(&first))

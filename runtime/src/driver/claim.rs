@@ -2,7 +2,7 @@
 //! claim, and every mount passes it.
 //!
 //! ```text
-//! find --> intact? --> caller's checks, on a read-only --> no heartbeat? --> claim --> mount
+//! find --> intact? --> caller's checks, on a read-only --> no heartbeat? --> reserve --> claim --> mount
 //!                      preview; is it the owner?
 //! ```
 //!
@@ -12,6 +12,7 @@
 
 use super::directory::{self, DirectoryError};
 use super::osd_dir::{self, OpenOsdError};
+use super::volume::refresh_volume;
 use super::whole_disk::{attach, failed, find_whole_disk, mount, unmount_if_failed};
 use crate::disk::{FileDisk, Heartbeat, Label, Owner, Record as _, Refusal, Region};
 use crate::host::host_name;
@@ -61,6 +62,7 @@ impl UnmountedOsd {
             return Ok(None);
         }
         let (osd, uuid) = (identity.osd, &identity.uuid);
+        refresh_volume(uuid);
         let missing = || OpenOsdError::DiskMissing { osd, uuid: uuid.clone() };
         let device = find_whole_disk(osd, uuid, identity.device.as_deref())?.ok_or_else(missing)?;
         let mut disk = FileDisk::open(&device)?;
@@ -135,7 +137,21 @@ impl UnmountedOsd {
 
     /// Makes this directory the disk's owner, whoever was before, and mounts it. Refuses a disk
     /// whose OSD runs on another machine.
-    pub fn claim(mut self) -> Result<(), OpenOsdError> {
+    pub fn claim(self) -> Result<(), OpenOsdError> {
+        self.take_over(false).map(drop)
+    }
+
+    /// The host that has claimed the disk and not ejected it, unless that is this directory.
+    #[doc(hidden)]
+    pub fn other_owner(&self) -> Option<&str> {
+        let owner = self.owner.as_ref().filter(|owner| !owner.id.is_empty() && !self.is_own());
+        owner.map(|owner| owner.host.as_str())
+    }
+
+    /// Like [`UnmountedOsd::claim`]. With `may_reserve`, it also has the disk refuse the writes of
+    /// its [other owner](UnmountedOsd::other_owner), and returns a warning if the disk cannot.
+    #[doc(hidden)]
+    pub fn take_over(mut self, may_reserve: bool) -> Result<Option<String>, OpenOsdError> {
         let (device, attachment) = (self.disk.path().to_owned(), self.disk.attachment()?);
         self.disk.check_no_heartbeat()?;
         if self.owner.as_ref().is_some_and(|owner| owner.attachment != attachment) {
@@ -144,12 +160,36 @@ impl UnmountedOsd {
             let fenced = stale.and_then(|stale| stale.map_or(Ok(()), |stale| stale.fence()));
             fenced.map_err(failed(&device, "cannot detach an outdated mount of it"))?;
         }
+
+        // A host that has lost the disk during the wait must not take the winner's reservation.
+        expect_owner(&mut self.disk, self.owner.as_ref())?;
+        let mut warning: Option<String> = None;
+        match self.other_owner().filter(|_| may_reserve).map(|host| (host, self.disk.reserve())) {
+            Some((_, Ok(()))) => {}
+            Some((host, Err(error))) => {
+                warning = Some(format!(
+                    "cannot reserve {}: {error}. If {host} still reaches this disk and is only \
+                     paused, power it off, or it writes for a moment when it continues",
+                    device.display()
+                ));
+                self.disk.follow_reservation()?;
+            }
+            None => self.disk.follow_reservation()?,
+        }
+
         write_claim(&self.dir, &mut self.disk, self.owner.as_ref())?;
         if let Err(error) = self.label.write(&mut self.disk) {
             tracing::warn!("{}: cannot repair a copy of its label: {error}", device.display());
         }
-        mount(&attach(&self.disk, &self.label)?, &device, &self.dir)
+        mount(&attach(&self.disk, &self.label)?, &device, &self.dir).map(|()| warning)
     }
+}
+
+fn expect_owner(disk: &mut FileDisk, expected: Option<&Owner>) -> Result<(), OpenOsdError> {
+    if Owner::try_read(disk)?.as_ref() == expected {
+        return Ok(());
+    }
+    Err(Refusal("another machine has just claimed this disk".into()).of(disk.path()).into())
 }
 
 /// Replaces the owner `seen` by `dir`. Fails if another machine does the same meanwhile.
@@ -168,17 +208,13 @@ pub(super) fn write_claim(
     };
     let (path, own) =
         (disk.path().to_owned(), Owner { id, host: host_name(), attachment: disk.attachment()? });
-    let expect = |disk: &mut FileDisk, expected: Option<&Owner>| match Owner::try_read(disk)? {
-        found if found.as_ref() == expected => Ok(()),
-        _ => Err(Refusal("another machine has just claimed this disk".into()).of(&path)),
-    };
-    expect(disk, seen)?;
+    expect_owner(disk, seen)?;
     let written = Heartbeat::set_active(disk, true).and_then(|()| own.write(disk));
     written.and_then(|()| disk.flush()).map_err(failed(&path, "cannot record its owner"))?;
     if seen.is_none_or(|seen| seen.attachment != own.attachment) {
         std::thread::sleep(CLAIM_DELAY);
     }
-    Ok(expect(disk, Some(&own))?)
+    expect_owner(disk, Some(&own))
 }
 
 fn owner_link(dir: &Path) -> PathBuf {

@@ -2,10 +2,11 @@
 
 use super::claim::{owner_id, write_claim};
 use super::directory::{self, DirectoryError};
-use super::osd_dir::{IDENTITY_FILE, OpenOsdError};
+use super::osd_dir::{IDENTITY_FILE, OpenOsdError, osd_identity};
+use super::volume::note_volume;
 use super::whole_disk::failed;
-use crate::disk::{FileDisk, HEARTBEAT_PERIOD, Heartbeat, Owner, Record as _, Region};
-use nacre_store::DiskSync as _;
+use crate::disk::{FileDisk, HEARTBEAT_PERIOD, Heartbeat, Owner, Record as _, Region, is_conflict};
+use nacre_store::{DiskError, DiskSync as _};
 use std::fs::File;
 use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -30,6 +31,7 @@ impl DiskHeartbeat {
         // A second daemon's heartbeat would stop the first. The directory's own lock comes later.
         let lock = File::open(dir.join(IDENTITY_FILE)).map_err(DirectoryError::io(dir))?;
         directory::lock(dir, &lock)?;
+        note_volume(&osd_identity(dir)?.uuid, &device);
         let mut disk = FileDisk::share(&device.path())?;
         let mut beat = Heartbeat::try_read(&mut disk)?.unwrap_or_default();
         let (owner, attachment) = (Owner::try_read(&mut disk)?, disk.attachment()?);
@@ -40,6 +42,7 @@ impl DiskHeartbeat {
         }
         beat.add_instances(instances);
         let written = beat.advance(&mut disk, true).and_then(|()| disk.flush());
+        exit_if_refused(&written, &disk, &region);
         written.map_err(failed(disk.path(), "cannot write its heartbeat"))?;
         let (stop, stopped) = channel();
         let run = move || {
@@ -49,7 +52,8 @@ impl DiskHeartbeat {
                 // The mount outlasts the OSD, and must have nothing left to write.
                 let is_idle = wake.is_ok() && rustix::fs::syncfs(&lock).is_ok();
                 // A failing disk is for the store to report.
-                let _ = beat.advance(&mut disk, !is_idle);
+                let written = beat.advance(&mut disk, !is_idle);
+                exit_if_refused(&written, &disk, &region);
                 if wake != Err(RecvTimeoutError::Timeout) {
                     return;
                 }
@@ -66,7 +70,16 @@ impl DiskHeartbeat {
     }
 }
 
-#[allow(unsafe_code)]
+/// The owner loses its registration if it reaches the disk by a new path. Only a claim may register
+/// again, so the OSD gives up its mount and leaves that to its next start.
+fn exit_if_refused(written: &Result<(), DiskError>, disk: &FileDisk, region: &Region) {
+    if written.as_ref().is_err_and(is_conflict) {
+        let path = disk.path().display();
+        let reason = format!("the reservation of {path} refuses this OSD's writes, so it restarts");
+        abandon(region, &reason, 1);
+    }
+}
+
 fn exit_if_taken(disk: &mut FileDisk, attachment: &str, own: &Heartbeat, region: &Region) {
     let Some(owner) = Owner::read(disk) else { return };
     // A machine that was restored with its memory has the same attachment, but an old count.
@@ -75,16 +88,24 @@ fn exit_if_taken(disk: &mut FileDisk, attachment: &str, own: &Heartbeat, region:
     {
         return;
     }
-    let fenced = region.fence();
-    tracing::error!(
+    let reason = format!(
         "{} was taken over by {} while this OSD ran or was paused, so it stops. Check its store \
          there with `nacre osd fsck`",
         disk.path().display(),
         owner.host
     );
+    abandon(region, &reason, REFUSED_STATUS);
+}
+
+/// Cuts the index off from the disk, and ends the process.
+#[allow(unsafe_code)]
+fn abandon(region: &Region, reason: &str, status: u8) -> ! {
+    let fenced = region.fence();
+    tracing::error!("{reason}");
     if let Err(error) = fenced {
         tracing::error!("cannot detach its index, so power this machine off: {error}");
     }
+
     // SAFETY: it ends the process without running any code. An orderly stop would write to the disk.
-    unsafe { libc::_exit(REFUSED_STATUS.into()) }
+    unsafe { libc::_exit(status.into()) }
 }

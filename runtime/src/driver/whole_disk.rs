@@ -6,7 +6,7 @@
 use super::claim::{self, UnmountedOsd};
 use super::directory::{self, DirLock, DirectoryError};
 use super::osd_dir::{self, FormatOsd, OpenOsdError, OsdIdentity, WHOLE_DISK_VERSION};
-use crate::disk::{FileDisk, INDEX_BYTES_MIN, Label, Region, search_free};
+use crate::disk::{FileDisk, INDEX_BYTES_MIN, Label, Region, has_unregistered_path, search_free};
 use crate::host::system_program;
 use crate::kv::KvConfig;
 use nacre_store::DiskSync as _;
@@ -209,6 +209,7 @@ fn works(dir: &Path, region: &Region) -> bool {
         && region
             .disk()
             .is_some_and(|disk| disk.is_attached() && Label::of_ready(&disk.path()).is_some())
+        && !region.disk().as_ref().is_some_and(has_unregistered_path)
         && directory::sync_dir(dir).is_ok()
 }
 
