@@ -90,7 +90,8 @@ async fn harmful_objects(kubernetes: &Kubernetes, has_rook_monitors: bool) -> Ve
         let protocols =
             Vec::from_iter(ports.iter().filter(is_for_daemons).map(|port| &port["protocol"]));
         if !protocols.is_empty() && protocols.iter().all(|protocol| *protocol != "UDP") {
-            let why = "it allows only TCP, but the daemons should have UDP and TCP on all their ports";
+            let why =
+                "it allows only TCP, but the daemons should have UDP and TCP on all their ports";
             lines.push(format!("the NetworkPolicy {}: {why}", name(policy)));
         }
     };
