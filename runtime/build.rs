@@ -25,4 +25,21 @@ fn main() {
         .cpp_link_stdlib(None)
         .file(SHIM)
         .compile("nacre_spill_shim");
+
+    link_cpp_library_statically();
+}
+
+/// The compiler's C++ library may be newer than that of the machines which run the binary. The linker
+/// searches the shim's folder first, and finds only the archive there.
+fn link_cpp_library_statically() {
+    let mut compiler = cc::Build::new().cpp(true).get_compiler().to_command();
+    let printed = compiler.arg("-print-file-name=libstdc++.a").output().expect("the compiler runs");
+    let archive = PathBuf::from(String::from_utf8_lossy(&printed.stdout).trim());
+
+    let link = PathBuf::from(var_os("OUT_DIR").expect("cargo sets it")).join("libstdc++.a");
+    let _ = std::fs::remove_file(&link);
+    // A compiler that has no such archive prints only its name.
+    if archive.is_absolute() {
+        std::os::unix::fs::symlink(archive, link).expect("the build directory is writable");
+    }
 }
