@@ -5,8 +5,10 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
+from uuid import UUID
 
 from drill.host import TOKEN
+from drill.process import wait_for
 from drill.report import fault, say
 from drill.sandbox import ROOT
 
@@ -19,6 +21,8 @@ SNAPSHOT = ROOT / "disks/snapshot"
 RESTART_OSDS = "systemctl restart 'nacre-osd@*'"
 # In this time, systemd tries several times to start a daemon that fails.
 RETRIES_S = 20
+BOOT_DELAY_MAX_S = 300
+NEW_GENERATION = "its VM generation ID has changed"
 
 
 @dataclass(frozen=True)
@@ -35,6 +39,44 @@ def _power_cut(scene: Scene) -> None:
     if len(guests) == 1:
         scene.applications.verify()
     hypervisor.start(guests)
+
+
+def _blackout(scene: Scene) -> None:
+    """All hosts lose power under load, and boot minutes apart. Nothing is run on them."""
+    guests = scene.pick(len(scene.guests))
+    delays_s = [0, *sorted(scene.random.randint(0, BOOT_DELAY_MAX_S) for _ in guests[1:])]
+    restores = [_noticed_restores(guest) for guest in guests]
+    scene.applications.hurry(10)
+    scene.applications.wait_for_writes()
+    hypervisor.cut_power(guests)
+
+    began = time.monotonic()
+    for guest, delay_s in zip(guests, delays_s):
+        time.sleep(max(0, began + delay_s - time.monotonic()))
+        say(f"start {guest.name} after {delay_s} s")
+        guest.power_on()
+        guest.qemu.call("cont")
+
+    wait_for("a healthy cluster", scene.admin.is_whole, 5)
+    if restores != [_noticed_restores(guest) for guest in guests]:
+        fault("an OSD took a power cut for a restore")
+
+
+def _noticed_restores(guest: Guest) -> int:
+    return guest.log.read_text(errors="replace").count(NEW_GENERATION)
+
+
+def _restore_with_new_id(scene: Scene, memory: bool) -> None:
+    """The hypervisor tells the guest of its restore, and the OSD must notice that."""
+    [guest] = scene.pick(1)
+    with scene.then_change():
+        hypervisor.save([guest], SNAPSHOT, memory)
+    hypervisor.cut_power([guest])
+
+    restores = _noticed_restores(guest)
+    guest.generation = UUID(int=scene.random.getrandbits(128))
+    hypervisor.restore([guest], SNAPSHOT, memory)
+    wait_for("the OSD to notice the new ID", lambda: _noticed_restores(guest) > restores)
 
 
 def _restore(scene: Scene, count: int, memory: bool) -> None:
@@ -128,6 +170,7 @@ def _write_cache(scene: Scene) -> None:
 
 EVENTS = {
     "power-cut": Event(_power_cut),
+    "blackout": Event(_blackout),
     "pause": Event(_pause),
     "clock-jump": Event(_clock_jump),
     "disk-twice": Event(_disk_twice),
@@ -135,6 +178,7 @@ EVENTS = {
     "write-cache": Event(_write_cache),
     **{f"restore-{name}{suffix}": Event(partial(happen, memory=bool(suffix)), may_stop)
        for name, happen, may_stop in [("one", partial(_restore, count=1), False),
+                                      ("new-id", partial(_restore_with_new_id), False),
                                       ("two", partial(_restore, count=2), True),
                                       ("all", partial(_restore, count=3), True),
                                       ("stale", partial(_restore_beside_stale), True)]

@@ -3,6 +3,7 @@
 import socket
 import time
 from pathlib import Path
+from uuid import UUID
 
 import harness
 from drill.host import PREFIX_LENGTH, TOKEN, WORKSTATION
@@ -25,7 +26,10 @@ class Guest:
     def __init__(self, number: int, image: Path, kernel: str, accelerator: str) -> None:
         self.name, self.address = f"h{number}", f"10.9.0.{number}"
         self.system, self.data = Disk(f"{self.name}-system"), Disk(f"{self.name}-data")
+        self.log = ROOT / f"logs/{self.name}.log"
         self.disks = [self.system, self.data]
+        # The VM generation ID. A restore keeps it, unless the event changes it.
+        self.generation = UUID(int=number)
         self._arguments: list[str | Path] = [
             "-accel", accelerator, "-m", "2G",
             "-kernel", image / f"vmlinuz-{kernel}", "-initrd", image / f"initrd-{kernel}",
@@ -44,7 +48,8 @@ class Guest:
         for disk in self.disks:
             disk.power_on()
         incoming = ["-incoming", f"exec:cat {snapshot}/{self.name}-memory"] if snapshot else []
-        self.qemu = Qemu(ROOT / f"logs/{self.name}.log", *self._arguments, *incoming)
+        self.qemu = Qemu(self.log, *self._arguments, *incoming,
+                         "-device", f"vmgenid,guid={self.generation}")
         wait_for(f"{self.name} to load its memory",
                  lambda: self.qemu.call("query-status")["status"] != "inmigrate", 0.1)
 

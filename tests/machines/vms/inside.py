@@ -49,5 +49,5 @@ def run_inside(options: argparse.Namespace) -> NoReturn:
             hypervisor.restore(guests, options.state, memory=True)
             _run_seed(Scene(guests, options.seed), options)
         else:
-            install(guests, options.image, options.deb, options.state)
+            install(guests, options.image, options.deb, options.state, options.encrypt)
     seeds.finish(f"seed {options.seed}" if is_installed else "installation")

@@ -13,7 +13,7 @@ from .guest import DATA_DEVICE, Guest
 from .workstation import Workstation
 
 
-def install(guests: list[Guest], image: Path, package: Path, snapshot: Path) -> None:
+def install(guests: list[Guest], image: Path, package: Path, snapshot: Path, encrypt: bool) -> None:
     for guest in guests:
         run("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", image / "root.img",
             guest.system.file)
@@ -26,7 +26,7 @@ def install(guests: list[Guest], image: Path, package: Path, snapshot: Path) -> 
         guest.run("cat >nacre.deb", package.read_bytes())
         guest.type(line).check()
         guest.run("rm nacre.deb")
-    manual.install(guests, DATA_DEVICE)
+    manual.install(guests, DATA_DEVICE, encrypt)
     manual.add_services(guests[1:])
     wait_for("a healthy cluster", Workstation(guests[0]).is_whole)
     unfinished = snapshot.with_suffix(".new")

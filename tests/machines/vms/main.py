@@ -33,6 +33,7 @@ def _parser() -> argparse.ArgumentParser:
         help="package to install (default: one made from NACRE_BIN, or from `nacre` in PATH)")
     add("--keep", type=Path, metavar="DIR",
         help="keep the installed cluster here, for later runs with the same package or binary")
+    add("--encrypt", action="store_true", help="encrypt the OSDs' disks")
     add("--image", type=Path, help=argparse.SUPPRESS)
     add("--state", type=Path, help=argparse.SUPPRESS)
     add("--accelerator", help=argparse.SUPPRESS)
@@ -63,6 +64,7 @@ def _run(options: argparse.Namespace, work: Path) -> int:
     binary = work / "package/usr/bin/nacre"
     contents = _digest(binary, *sorted(work.glob("package/lib/systemd/system/*")))
     accelerator = find_accelerator(image / f"vmlinuz-{KERNELS[0]}")
+    contents += "-encrypted" if options.encrypt else ""
     state = (options.keep or work).resolve() / f"{image.name}-{contents}-{accelerator}"
     arguments = [*sys.argv[1:], f"--deb={package.resolve()}", f"--image={image}",
                  f"--state={state}", f"--accelerator={accelerator}"]

@@ -38,11 +38,13 @@ def _page_lines(hosts: int) -> list[tuple[int, str]]:
     return lines[:last + 1] + further + lines[last + 1:]
 
 
-def install(hosts: Sequence[Machine], disk: str = PAGE_DISK) -> None:
+def install(hosts: Sequence[Machine], disk: str = PAGE_DISK, encrypt: bool = False) -> None:
     """Type the install page on three or more new hosts."""
     token = ""
     for number, line in _page_lines(len(hosts)):
         line = line.replace(PAGE_DISK, disk)
+        if encrypt:
+            line = line.replace("nacre init", "nacre init --encrypt")
         printed = hosts[number - 1].type(line.replace("TOKEN", token)).check()
         if found := TOKEN.search(printed):
             token = found.group()
