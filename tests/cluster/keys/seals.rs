@@ -128,7 +128,9 @@ fn a_tpm_that_has_lost_power_or_hangs_delays_only_its_monitor() -> Result<()> {
     hosts.types("1", "kill -KILL $(cat tpm.pid)")?;
     drop(tpm);
     let _tpm = start_tpm(&hosts)?;
-    hosts.types("1", "kill -STOP $(cat tpm.pid); nacre osd down osd.0")?;
+    hosts.types("1", "kill -STOP $(cat tpm.pid)")?;
+    let mut mark_down = hosts.shell("2", "nacre osd down osd.0");
+    wait_for("a new leader", TIMEOUT, || run(&mut mark_down).map(|_| true))?;
 
     // systemd starts the OSDs once the monitor has reported.
     let systemd = UnixDatagram::bind(hosts.path("notify"))?;
